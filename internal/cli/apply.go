@@ -32,7 +32,7 @@ func applyCommand() *cobra.Command {
 // apply implements `homelabops apply`. It saves a plan, prints the short form of that plan, asks for confirmation, and applies the saved plan. If the
 // arguments or the workspace don't allow these separate steps, it runs a plain `terraform apply` instead.
 func apply(cmd *cobra.Command, userArgs []string) error {
-	r, err := newRunner(cmd)
+	r, err := newTerraformRunner(cmd)
 	if err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func apply(cmd *cobra.Command, userArgs []string) error {
 		return r.runInteractively("apply", userArgs)
 	}
 
-	saved, err := r.plan(split.Plan)
+	saved, err := r.savePlan(split.Plan)
 	if err != nil {
 		return err
 	}
@@ -55,12 +55,13 @@ func apply(cmd *cobra.Command, userArgs []string) error {
 	}
 	printPlan(cmd, saved)
 	if saved.hasFailed() {
-		return exitCode(saved.code)
+		return exitCode(saved.exitStatus)
 	}
 
 	// A plan without changes needs no confirmation. It is still applied, so that the state records the results of the refresh, such as a
-	// new image build that is waiting for min_age.
-	if saved.short.Totals() != "" && !split.Approves {
+	// new image build that is still younger than the min_age argument allows.
+	hasChanges := saved.shortPlan.Totals() != ""
+	if hasChanges && !split.Approves {
 		if err := confirmApply(cmd, split); err != nil {
 			return err
 		}
@@ -77,7 +78,7 @@ func confirmApply(cmd *cobra.Command, split terraform.Split) error {
 
 	fmt.Fprint(cmd.OutOrStdout(), "Only yes applies this. Enter a value: ")
 	answer, err := readLine(cmd.Context(), cmd.InOrStdin())
-	if _, isTyped := terminalOf(cmd.InOrStdin()); !isTyped || err != nil {
+	if _, isTerminal := terminalOf(cmd.InOrStdin()); !isTerminal || err != nil {
 		fmt.Fprintln(cmd.OutOrStdout())
 	}
 
@@ -107,16 +108,17 @@ func readLine(ctx context.Context, in io.Reader) (string, error) {
 	}
 }
 
-// runInteractively runs a Terraform command with the user's standard input and output, so that Terraform shows its own plan and prompts.
-func (r runner) runInteractively(command string, arguments []string) error {
-	run := terraform.Command(r.program, "", slices.Concat([]string{command}, arguments)...)
+// runInteractively runs a Terraform command with the user's standard input and output, so that Terraform shows its own plan and prompts. The
+// provider's progress lines are printed in between. Terraform's exit status is returned as an exitCode.
+func (r terraformRunner) runInteractively(command string, arguments []string) error {
+	run := terraform.Command(r.program, workingDirectory, slices.Concat([]string{command}, arguments)...)
 	run.Stdin = r.cmd.InOrStdin()
 	run.Stdout, run.Stderr = r.cmd.OutOrStdout(), r.cmd.ErrOrStderr()
-	return r.runWithSteps(run)
+	return r.runWithProgress(run)
 }
 
 // runToPromptForVariable explains that a variable has no value, and runs Terraform interactively so that it can prompt for the value.
-func (r runner) runToPromptForVariable(command string, arguments []string) error {
+func (r terraformRunner) runToPromptForVariable(command string, arguments []string) error {
 	r.cmd.PrintErrln("A variable has no value, so Terraform asks for it, and shows its own plan. For the short plan, set TF_VAR_NAME.")
 	return r.runInteractively(command, arguments)
 }

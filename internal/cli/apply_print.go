@@ -41,26 +41,26 @@ type tailedFile struct {
 }
 
 // tailFile opens or creates a file in the runner's temporary directory. showNewLines passes each of its lines to show.
-func (r runner) tailFile(name string, show func(line string)) (*tailedFile, error) {
+func (r terraformRunner) tailFile(name string, show func(line string)) (*tailedFile, error) {
 	file, err := os.OpenFile(filepath.Join(r.tempDir, name), os.O_RDONLY|os.O_CREATE, 0o600)
 	return &tailedFile{file: file, show: show, lines: bufio.NewReader(file)}, err
 }
 
-func (g *tailedFile) showNewLines() {
+func (t *tailedFile) showNewLines() {
 	for {
-		part, err := g.lines.ReadString('\n')
-		g.partialLine += part
+		part, err := t.lines.ReadString('\n')
+		t.partialLine += part
 		if err != nil {
 			return
 		}
-		g.show(strings.TrimSuffix(g.partialLine, "\n"))
-		g.partialLine = ""
+		t.show(strings.TrimSuffix(t.partialLine, "\n"))
+		t.partialLine = ""
 	}
 }
 
-// runWithSteps runs Terraform, and meanwhile prints the provider's steps and the new lines of otherFiles. It returns Terraform's exit status as an
+// runWithProgress runs Terraform, and meanwhile prints the provider's steps and the new lines of otherFiles. It returns Terraform's exit status as an
 // exitCode, even on success.
-func (r runner) runWithSteps(run *exec.Cmd, otherFiles ...*tailedFile) error {
+func (r terraformRunner) runWithProgress(run *exec.Cmd, otherFiles ...*tailedFile) error {
 	steps, err := r.tailFile("steps", r.printStep)
 	if err != nil {
 		return err
@@ -77,8 +77,8 @@ func (r runner) runWithSteps(run *exec.Cmd, otherFiles ...*tailedFile) error {
 	showing.Go(func() {
 		for isLast := false; !isLast; time.Sleep(progressPollInterval) {
 			isLast = hasEnded.Load()
-			for _, g := range append([]*tailedFile{steps}, otherFiles...) {
-				g.showNewLines()
+			for _, file := range append([]*tailedFile{steps}, otherFiles...) {
+				file.showNewLines()
 			}
 		}
 	})
@@ -90,15 +90,16 @@ func (r runner) runWithSteps(run *exec.Cmd, otherFiles ...*tailedFile) error {
 }
 
 // printStep prints a progress line with the current time to standard error.
-func (r runner) printStep(text string) {
+func (r terraformRunner) printStep(text string) {
 	out := r.cmd.ErrOrStderr()
 	clock := "  " + time.Now().Format(time.TimeOnly) + " "
 	fmt.Fprintln(out, clock+strings.ReplaceAll(wrap(out, mask.Plain(text), len(clock)), "\n", "\n"+strings.Repeat(" ", len(clock))))
 }
 
-// applySaved applies the plan that was shown to the user. Terraform rejects the plan if the state has changed since it was saved.
-func (r runner) applySaved(saved savedPlan, arguments []string) error {
-	report := &applyReport{runner: r, saved: saved}
+// applySaved applies the plan that was shown to the user, and returns Terraform's exit status as an exitCode. Terraform rejects the plan if the state
+// has changed since it was saved.
+func (r terraformRunner) applySaved(saved savedPlan, arguments []string) error {
+	report := &applyReport{terraformRunner: r, saved: saved}
 	events, err := r.tailFile("events", func(line string) { report.show(terraform.ParseEvent([]byte(line))) })
 	if err != nil {
 		return err
@@ -112,7 +113,7 @@ func (r runner) applySaved(saved savedPlan, arguments []string) error {
 
 	run := r.command(slices.Concat([]string{"apply", "-json", "-input=false"}, arguments, []string{saved.file})...)
 	run.Stdout = output
-	err = r.runWithSteps(run, events)
+	err = r.runWithProgress(run, events)
 	for _, m := range report.errors { // errors come last, so that they stay on the screen
 		printMessage(r.cmd, m)
 	}
@@ -121,17 +122,18 @@ func (r runner) applySaved(saved savedPlan, arguments []string) error {
 
 // applyReport prints Terraform's events during an apply, and collects the errors for the end.
 type applyReport struct {
-	runner
+	terraformRunner
 	saved  savedPlan
 	errors []brief.Message
 }
 
 var pastTenses = map[string]string{"create": "created", "update": "updated", "delete": "destroyed"}
 
+// show prints one event of Terraform's JSON output. An event without a type is a line that was not JSON.
 func (a *applyReport) show(e terraform.Event) {
 	out := a.cmd.OutOrStdout()
-	name := a.saved.short.NameOf(e.Hook.Resource.Addr)
-	isForeign := !strings.Contains(e.Hook.Resource.Addr, "homelabops_")
+	name := a.saved.shortPlan.NameOf(e.Hook.Resource.Addr)
+	isOtherProvider := !strings.Contains(e.Hook.Resource.Addr, "homelabops_")
 
 	switch e.Type {
 	case "diagnostic":
@@ -140,14 +142,15 @@ func (a *applyReport) show(e terraform.Event) {
 		if e.Hook.Changes() {
 			a.printStep(fmt.Sprintf("%s: %s after %s", name, cmp.Or(pastTenses[e.Hook.Action], "done"), time.Duration(e.Hook.Seconds)*time.Second))
 		}
-	case "apply_progress":
-		if isForeign && math.Mod(e.Hook.Seconds, foreignProgressSeconds) == 0 {
+	case "apply_progress": // this provider's resources report their progress in the steps file instead
+		if isOtherProvider && math.Mod(e.Hook.Seconds, foreignProgressSeconds) == 0 {
 			a.printStep(e.Message)
 		}
 	case "provision_progress", "action_progress", "log", "":
 		a.printStep(e.Message)
 	case "change_summary":
-		if a.saved.short.Totals() != "" && strings.Contains(e.Message, "complete") {
+		hasChanges := a.saved.shortPlan.Totals() != ""
+		if hasChanges && strings.Contains(e.Message, "complete") {
 			fmt.Fprintf(out, "\n%s\n", e.Message)
 		}
 	case "outputs":

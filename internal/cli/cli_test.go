@@ -86,7 +86,7 @@ provider "homelabops" {
 			}
 		}
 
-		s := settings{options: provider.Options{Configuration: folder}, remote: c.flag}
+		s := serverOptions{options: provider.Options{Configuration: folder}, remote: c.flag}
 		if got, err := s.providerConfig(); !strings.Contains(fmt.Sprint(string(got), err), c.want) {
 			t.Errorf("%.60s: got %.99s (%v), want %s", c.argument, got, err, c.want)
 		}
@@ -111,8 +111,8 @@ func TestNewerVersionsAreClassifiedAsInAPlan(t *testing.T) {
 		{versionRules{}, "4.6.2", "4.6.3 5.0.0 14.3.9 20.04.0 20.04.1", "4.6.3 patch, 5.0.0 major"},
 		{versionRules{}, "4.6.2", "20.04.1 21.0.0", "21.0.0 major"},
 		{versionRules{}, "v1.0-ls9", "v1.0-ls8 v1.0-ls10", "v1.0-ls10 patch"},
-		{versionRules{ofDatabase: version.MariaDB}, "11.4.2", "11.4.5 11.8.1", "11.4.5 patch, 11.8.1 major needs an upgrade of the data"},
-		{versionRules{ofType: version.Etcd}, "v3.4.30", "v3.5.26 v3.6.5", "v3.5.26 minor, v3.6.5 minor refused"},
+		{versionRules{databasePolicy: version.MariaDB}, "11.4.2", "11.4.5 11.8.1", "11.4.5 patch, 11.8.1 major needs an upgrade of the data"},
+		{versionRules{typePolicy: version.Etcd}, "v3.4.30", "v3.5.26 v3.6.5", "v3.5.26 minor, v3.6.5 minor refused"},
 	} {
 		var got []string
 		for _, u := range c.rules.updatesAmong(c.present, strings.Fields(c.tags), created) {
@@ -132,7 +132,7 @@ func TestARegistryAtItsLimitIsLeftAlone(t *testing.T) {
 		w.WriteHeader(http.StatusTooManyRequests)
 		return true
 	})
-	s := settings{options: provider.Options{Transport: incustest.New().Transport(), Registries: &limited, Configuration: t.TempDir()}}
+	s := serverOptions{options: provider.Options{Transport: incustest.New().Transport(), Registries: &limited, Configuration: t.TempDir()}}
 	on, err := s.connect(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -162,7 +162,7 @@ func TestWhereTheCommandOfExecBegins(t *testing.T) {
 		"shop db ls -u x -- /a":     "[shop] [db ls -u x -- /a] ",
 		"front grep -q -- -pattern": "[front] [grep -q -- -pattern] ",
 	} {
-		cmd := execCommand(&settings{})
+		cmd := execCommand(&serverOptions{})
 		target, command, err := splitAtDash(cmd, strings.Fields(line))
 		if got := fmt.Sprint(target, command, " ", cmd.Flag("user").Value); got != want || err != nil {
 			t.Errorf("%s: got %q (%v)", line, got, err)
@@ -178,16 +178,16 @@ func TestWhyABuildIsHeld(t *testing.T) {
 		want       string
 	}{
 		{"a patch", "1.0.1", func(*movedTag) {}, ""},
-		{"a failed one", "1.0.1", func(m *movedTag) { m.last.Digest = "new" }, "held: this build was rolled back"},
-		{"after a failed one", "1.0.2", func(m *movedTag) { m.last.Digest = "other" }, ""},
+		{"a failed one", "1.0.1", func(m *movedTag) { m.lastUpdate.Digest = "new" }, "held: this build was rolled back"},
+		{"after a failed one", "1.0.2", func(m *movedTag) { m.lastUpdate.Digest = "other" }, ""},
 		{"a young one", "1.0.1", func(m *movedTag) { m.minAge = 2 * time.Hour }, "waits for min_age, at least until 2027-01-03 12:55 UTC"},
 		{"one that is old enough", "1.0.1", func(m *movedTag) { m.minAge = time.Minute }, ""},
 		{"a major version", "2.0.0", func(*movedTag) {}, "held: this is another major version than 1.0.0, and may convert the data"},
-		{"with consent", "2.0.0", func(m *movedTag) { m.version = "2" }, ""},
+		{"with consent", "2.0.0", func(m *movedTag) { m.versionArgument = "2" }, ""},
 		{"without data", "2.0.0", func(m *movedTag) { m.hasData = false }, ""},
-		{"of a tag that is not followed", "2.0.0", func(m *movedTag) { m.follows = false }, ""},
+		{"of a tag that is not followed", "2.0.0", func(m *movedTag) { m.followsTag = false }, ""},
 	} {
-		m := movedTag{followSettings: followSettings{follows: true}, hasData: true, present: follow.Build{Version: "1.0.0"}}
+		m := movedTag{followSettings: followSettings{followsTag: true}, hasData: true, running: follow.Build{Version: "1.0.0"}}
 		m.latest = follow.Build{Version: c.next, Digest: "new", Created: now.Add(-time.Hour)}
 		c.edit(&m)
 		if got := m.whyHeld(now); (got == "") != (c.want == "") || !strings.HasPrefix(got, c.want) {

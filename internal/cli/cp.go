@@ -22,8 +22,8 @@ import (
 
 // operand is the source or destination of cp: either a local path or NAME[/SERVICE]:PATH.
 type operand struct {
-	words []string // NAME and optionally SERVICE; nil for a local path
-	path  string
+	nameAndService []string // NAME and optionally SERVICE; nil for a local path
+	path           string
 }
 
 var remoteOperand = regexp.MustCompile(`(?s)^(\w[\w.-]*(?:/[\w.-]+)?):(.*)$`)
@@ -37,16 +37,16 @@ func parseOperand(text string) operand {
 	return operand{strings.Split(match[1], "/"), "/" + strings.TrimPrefix(match[2], "/")}
 }
 
-func (p operand) isLocal() bool { return p.words == nil }
+func (p operand) isLocal() bool { return p.nameAndService == nil }
 
 // copyJob holds the arguments and flags of one run of cp.
 type copyJob struct {
-	from, to      operand
-	backup, index string
-	stderr        io.Writer
+	from, to        operand
+	backupID, index string // the flags --backup and --index (which replica)
+	stderr          io.Writer
 }
 
-func cpCommand(s *settings) *cobra.Command {
+func cpCommand(s *serverOptions) *cobra.Command {
 	var c copyJob
 	cmd := &cobra.Command{
 		Use:   "cp SOURCE DESTINATION",
@@ -66,22 +66,22 @@ go to the service's user, or if that is root, to the owner of their folder.`,
 			c.from = parseOperand(arguments[0])
 			c.to = parseOperand(arguments[1])
 			c.stderr = cmd.ErrOrStderr()
-			return c.check()
+			return c.validate()
 		},
 		RunE: s.withServer(func(ctx context.Context, on server, _ []string) error { return c.run(ctx, on) }),
 	}
-	cmd.Flags().StringVar(&c.backup, "backup", "", "take the source from the backup with this `ID`, or from the \"latest\"")
+	cmd.Flags().StringVar(&c.backupID, "backup", "", "take the source from the backup with this `ID`, or from the \"latest\"")
 	cmd.Flags().StringVar(&c.index, "index", "", indexUsage)
 	return cmd
 }
 
-func (c copyJob) check() error {
+func (c copyJob) validate() error {
 	switch paths := []string{c.from.path, c.to.path}; {
 	case slices.Contains(paths, ""), slices.Contains(paths, "-"):
 		return errors.New("cp needs two paths. For a stream, use `homelabops exec` with cat or tar")
-	case c.backup != "" && c.from.isLocal():
+	case c.backupID != "" && c.from.isLocal():
 		return errors.New("with --backup, write the source as STACK/SERVICE:PATH")
-	case c.backup == "" && c.from.isLocal() == c.to.isLocal():
+	case c.backupID == "" && c.from.isLocal() == c.to.isLocal():
 		return errors.New("write one side as STACK/SERVICE:PATH, and the other as a local path. Begin a local name that has a colon with ./")
 	}
 	return nil
@@ -89,9 +89,9 @@ func (c copyJob) check() error {
 
 // run performs the copy. The workload is locked while files of its instance are read or written; reading a backup needs no lock.
 func (c copyJob) run(ctx context.Context, on server) error {
-	if c.backup == "" && c.to.isLocal() {
+	if c.backupID == "" && c.to.isLocal() {
 		return c.whileLocked(ctx, on, c.from, func(ctx context.Context, r replica) error {
-			instance := files.Open(ctx, on.Client, r.Instance, nil)
+			instance := files.Open(ctx, on.Client, r.Instance, nil) // nil: read-only
 			defer instance.Close()
 			return c.copy(ctx, files.On(instance, c.from.path), files.Local())
 		})
@@ -107,9 +107,9 @@ func (c copyJob) run(ctx context.Context, on server) error {
 	}
 	return c.whileLocked(ctx, on, c.to, func(ctx context.Context, r replica) error {
 		if r.app.WasInterrupted() && !r.app.Halted() {
-			return fmt.Errorf("nothing was copied: an update of %s is unfinished, and its rollback could undo the copy. Apply first", r.owner())
+			return fmt.Errorf("nothing was copied: an update of %s is unfinished, and its rollback could undo the copy. Apply first", r.workloadName())
 		}
-		user, err := on.accountOf(ctx, r, r.user())
+		user, err := on.accountOf(ctx, r, r.processUser())
 		if err != nil {
 			return err
 		}
@@ -134,16 +134,17 @@ func (c copyJob) source(ctx context.Context, on server) (files.Source, error) {
 		return files.On(files.Local(), c.from.path), nil
 	}
 
-	r, err := on.findOne(ctx, c.from.words, c.index)
+	r, err := on.findReplica(ctx, c.from.nameAndService, c.index)
 	if err != nil {
 		return files.Source{}, err
 	}
-	all, err := on.backupsOf(ctx, r)
+	backups, err := on.backupsOf(ctx, r)
 	if err != nil {
 		return files.Source{}, err
 	}
 
-	found, err := all.Open(ctx, strings.TrimPrefix(c.backup, app.BackupPoint("")))
+	entryPrefix := app.BackupPoint("") // `homelabops history` lists a backup as "backup.ID", so that form is accepted too
+	found, err := backups.Open(ctx, strings.TrimPrefix(c.backupID, entryPrefix))
 	if err != nil {
 		return files.Source{}, err
 	}
@@ -156,26 +157,27 @@ func (c copyJob) source(ctx context.Context, on server) (files.Source, error) {
 // It fails if an apply is in progress, because a rollback would undo the copy. An apply or a backup that starts later waits for the lock. Downloads
 // need the lock too, because Incus doesn't finish stopping an instance while one of its files is being read.
 func (c copyJob) whileLocked(ctx context.Context, on server, target operand, use func(context.Context, replica) error) error {
-	r, err := on.findOne(ctx, target.words, c.index)
+	r, err := on.findReplica(ctx, target.nameAndService, c.index)
 	if err != nil {
 		return err
 	}
 
-	owner := r.owner()
+	owner := r.workloadName()
 	leases := *on.Engine.Leases
 	leases.Awaited = true // other runs wait for this copy instead of failing
-	leases.Wait = 0
-	ctx, lost := context.WithCancelCause(ctx)
-	defer lost(nil)
+	leases.Wait = 0       // fail at once if an apply holds the lock
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
 
+	// Every workload has an owner lock. An App outside a stack has a second lock, which is named after the App.
 	locks := []string{lease.OfOwner(owner)}
-	if owner == r.Tags.App { // an App also has its own lock, whereas a service has only its stack's
+	if isStandaloneApp := owner == r.Tags.App; isStandaloneApp {
 		locks = append(locks, owner)
 	}
 	for _, name := range locks {
-		slow := time.AfterFunc(10*time.Second, func() { fmt.Fprintf(c.stderr, "Waiting for a backup or another copy of %s.\n", owner) })
+		waitNotice := time.AfterFunc(10*time.Second, func() { fmt.Fprintf(c.stderr, "Waiting for a backup or another copy of %s.\n", owner) })
 		held, err := leases.Take(ctx, on.Project, name, rand.Text())
-		slow.Stop()
+		waitNotice.Stop()
 		if errors.Is(err, lease.ErrHeld) {
 			return fmt.Errorf("nothing was copied: an apply is changing %s. Try again when it has ended", owner)
 		}
@@ -183,9 +185,10 @@ func (c copyJob) whileLocked(ctx context.Context, on server, target operand, use
 			return fmt.Errorf("could not %w", err)
 		}
 
-		held.Keep(ctx, lost)
+		held.Keep(ctx, cancel) // renews the lock in the background, and cancels the copy if the lock is lost
 
-		// Forget also deletes the stored lock. An App's lock must be kept, because its instances refer to the lock's term numbers.
+		// Forget releases a lock and deletes its record. The record of an App's lock must stay: it numbers the lock's successive holders, and the
+		// App's instances refer to those numbers.
 		release := held.Forget
 		if name == r.Tags.App {
 			release = held.Release
@@ -194,7 +197,7 @@ func (c copyJob) whileLocked(ctx context.Context, on server, target operand, use
 	}
 
 	// Look up the replica again, because an apply may have replaced its instance just before the lock was taken.
-	if r, err = on.findOne(ctx, target.words, c.index); err != nil {
+	if r, err = on.findReplica(ctx, target.nameAndService, c.index); err != nil {
 		return err
 	}
 	return use(ctx, r)

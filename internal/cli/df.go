@@ -11,7 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/cli/space"
 )
 
-func dfCommand(s *settings) *cobra.Command {
+func dfCommand(s *serverOptions) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "df",
 		Short: "Show what takes the space, and what is left over",
@@ -44,7 +44,8 @@ func printSpace(out io.Writer, host string, items []space.Item) error {
 	rows := [][]string{{"KIND", "NAME", "OWNER", "SIZE", "NOTE"}}
 	var commands []string
 
-	// Version histories protect data outside volumes, which may outlive its workload, so their delete commands get a caution.
+	// A version history records which versions have run on data outside volumes, so that no other major version starts on that data. The data may
+	// outlive its workload, so a caution precedes the commands that delete histories.
 	firstHistory := slices.IndexFunc(items, func(item space.Item) bool { return item.Protects })
 	for n, item := range items {
 		if n == firstHistory {

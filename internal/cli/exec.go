@@ -19,19 +19,20 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
+// execFlags holds the flags of `homelabops exec`, which runs a command in a workload's instance, like `docker compose exec`.
 type execFlags struct {
 	user, folder, index string
 	variables           []string
 	noTerminal          bool
 }
 
-func execCommand(s *settings) *cobra.Command {
+func execCommand(s *serverOptions) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "exec [flags] NAME [SERVICE] [--] COMMAND [ARGUMENT...]",
 		SuggestFor:        []string{"run"},
 		Short:             "Run a command as the service's user, with its folder and variables",
 		Example:           "  homelabops exec shop web sh\n  homelabops exec -T shop db pg_dumpall -U postgres >dump.sql",
-		ValidArgsFunction: s.complete(2),
+		ValidArgsFunction: s.completeNames(2),
 	}
 	cmd.Flags().SetInterspersed(false)
 	var f execFlags
@@ -52,14 +53,14 @@ func execCommand(s *settings) *cobra.Command {
 	cmd.RunE = s.withServer(func(ctx context.Context, on server, words []string) error {
 		// Without "--", the word after NAME may be either a service or the command. Only the server's list of services can decide that.
 		if hasNoDash := len(target)+len(command) == len(words); hasNoDash {
-			found, err := on.find(ctx, target[0])
+			found, err := on.findReplicas(ctx, target[0])
 			if err != nil {
 				return err
 			}
 			target, command = found.withService(target, command)
 		}
 
-		r, err := on.findOne(ctx, target, f.index)
+		r, err := on.findReplica(ctx, target, f.index)
 		if err != nil {
 			return err
 		}
@@ -94,17 +95,17 @@ func splitAtDash(cmd *cobra.Command, words []string) (target, command []string, 
 	// The "--" is our separator if it is preceded only by valid flags and at most two names. ParseAll checks that without setting the flags.
 	isSeparator := dash >= 0 && flags.ParseAll(words[:dash], func(*pflag.Flag, string) error { return nil }) == nil && flags.NArg() <= 2
 	if !isSeparator {
-		name := min(len(words), 1)
-		return words[:name], words[name:], nil
+		nameEnd := min(len(words), 1) // words may be empty
+		return words[:nameEnd], words[nameEnd:], nil
 	}
 	err = flags.Parse(words[:dash])
 	return flags.Args(), words[dash+1:], err
 }
 
-// withService moves the first word of command to target if that word is a service name. In a stack with several services it always is, because the
-// service may only be omitted if there is just one.
+// withService moves the first word of command to target if that word is a service name. In a stack with several services, the word is always taken
+// as a service name, because SERVICE may only be omitted if there is just one.
 func (all replicas) withService(target, command []string) (newTarget, newCommand []string) {
-	services := all.distinct(replica.service)
+	services := all.distinctValues(replica.service)
 	if len(services) > 1 || slices.Contains(services, command[0]) {
 		return []string{target[0], command[0]}, command[1:]
 	}
@@ -114,7 +115,7 @@ func (all replicas) withService(target, command []string) (newTarget, newCommand
 // request builds the Incus request that runs command with the user, directory and environment of the replica's main process. If the instance uses the
 // launcher (the provider's wrapper that starts the main process), the command runs through the launcher too.
 func (f execFlags) request(ctx context.Context, on server, r replica, command []string) (incus.ExecPost, error) {
-	user := cmp.Or(f.user, r.user())
+	user := cmp.Or(f.user, r.processUser())
 	launch, hasLauncher := launcher.Parse(r.Config[launcher.Key])
 	post := incus.ExecPost{Command: command, Environment: map[string]string{}}
 	for _, text := range f.variables {
@@ -134,6 +135,7 @@ func (f execFlags) request(ctx context.Context, on server, r replica, command []
 		return post, err
 	}
 
+	// The launcher reads its settings from an environment variable, and applies the user, the directory and the variables itself.
 	variables := map[string]string{}
 	maps.Copy(variables, launch.Variables)
 	maps.Copy(variables, post.Environment)
@@ -145,15 +147,15 @@ func (f execFlags) request(ctx context.Context, on server, r replica, command []
 	return post, nil
 }
 
-// user returns the USER[:GROUP] as which the replica's main process starts.
-func (r replica) user() string {
+// processUser returns the USER[:GROUP] as which the replica's main process starts.
+func (r replica) processUser() string {
 	launch, _ := launcher.Parse(r.Config[launcher.Key])
 	return cmp.Or(launch.User, cmp.Or(r.Config["oci.uid"], "0")+":"+cmp.Or(r.Config["oci.gid"], "0"))
 }
 
 // accountOf resolves USER[:GROUP] to numeric IDs, using the instance's /etc/passwd and /etc/group.
 func (s server) accountOf(ctx context.Context, r replica, user string) (files.Owner, error) {
-	if user == "0:0" {
+	if user == "0:0" { // root needs no lookup
 		return files.Owner{}, nil
 	}
 
@@ -165,7 +167,7 @@ func (s server) accountOf(ctx context.Context, r replica, user string) (files.Ow
 	if err != nil {
 		return files.Owner{}, err
 	}
-	account, err := launcher.FindAccount(user, nil, string(passwd), string(group))
+	account, err := launcher.FindAccount(user, nil, string(passwd), string(group)) // nil: no additional groups
 	if err != nil {
 		return files.Owner{}, err
 	}
@@ -198,7 +200,7 @@ func (s server) attach(ctx context.Context, r replica, post incus.ExecPost, cons
 		if post.Command[0] != launcher.Path { // the launcher prints its own message
 			fmt.Fprintf(console.Err, "Error: %s could not find or run the command%s", r.Name, newline)
 		}
-		return exitCode(cmp.Or(max(code, 0), 127))
+		return exitCode(cmp.Or(max(code, 0), 127)) // without a positive code, use the shell's code for "command not found"
 	}
 	if err != nil {
 		return err

@@ -44,15 +44,15 @@ const (
 
 // workloadHistory holds the restore points and backups of a stack, an App or an instance.
 type workloadHistory struct {
-	replicas   replicas
-	agents     backup.Agents  // the instances that run restic; nil if the workload has no `backup` argument
-	entries    []historyEntry // newest first
-	backupsErr error          // why the backups could not be listed, if they couldn't
+	replicas     replicas
+	backupAgents backup.Agents  // the instances that run restic; nil if the workload has no `backup` argument
+	entries      []historyEntry // newest first
+	backupsErr   error          // why the backups could not be listed, if they couldn't
 }
 
-func (p workloadHistory) owner() string { return p.replicas[0].owner() }
+func (p workloadHistory) workloadName() string { return p.replicas[0].workloadName() }
 
-func historyCommand(s *settings) *cobra.Command {
+func historyCommand(s *serverOptions) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "history NAME [ENTRY] | NAME[/SERVICE]:PATH",
 		Short: "List restore points and backups, and show how to return to one",
@@ -62,7 +62,7 @@ first. With an entry of that list, print the edits that return to it.
 With a path, list that file or folder in the backups, for use with cp --backup.`,
 		Example:               "  homelabops history shop\n  homelabops history shop shop-g3\n  homelabops history shop/web:/data/photos",
 		Args:                  argsBetween(1, 2),
-		ValidArgsFunction:     s.complete(1),
+		ValidArgsFunction:     s.completeNames(1),
 		DisableFlagsInUseLine: true,
 	}
 	asJSON := jsonFlag(cmd)
@@ -106,62 +106,63 @@ type historyOutput struct {
 }
 
 func (s server) listHistory(ctx context.Context, name string) (historyOutput, error) {
-	p, err := s.readHistory(ctx, name)
+	history, err := s.readHistory(ctx, name)
 	if err != nil {
 		return historyOutput{}, err
 	}
 
-	h := historyOutput{Name: p.owner(), Entries: append([]historyEntry{}, p.entries...), Problems: []string{}}
-	if p.backupsErr != nil {
-		h.Problems = append(h.Problems, "the backups could not be listed: "+oneLine(p.backupsErr.Error()))
+	h := historyOutput{Name: history.workloadName(), Entries: append([]historyEntry{}, history.entries...), Problems: []string{}}
+	if history.backupsErr != nil {
+		h.Problems = append(h.Problems, "the backups could not be listed: "+oneLine(history.backupsErr.Error()))
 	}
 	return h, nil
 }
 
 // readHistory reads the restore points and backups of a workload. A failure to list the backups is stored in backupsErr instead of being returned, so
 // that the restore points can still be shown.
-func (s server) readHistory(ctx context.Context, name string) (p workloadHistory, err error) {
-	named, err := s.find(ctx, name)
+func (s server) readHistory(ctx context.Context, name string) (history workloadHistory, err error) {
+	named, err := s.findReplicas(ctx, name)
 	if err != nil {
-		return p, err
+		return history, err
 	}
 
 	// name may select a single instance, but the history covers its whole workload.
-	p.replicas, err = s.find(ctx, named[0].owner())
+	history.replicas, err = s.findReplicas(ctx, named[0].workloadName())
 	if err != nil {
-		return p, err
+		return history, err
 	}
 
-	points, err := s.Engine.RestorePoints(ctx, p.owner(), p.replicas.apps()...)
+	points, err := s.Engine.RestorePoints(ctx, history.workloadName(), history.replicas.appNames()...)
 	if err != nil {
-		return p, fmt.Errorf("could not read the restore points of %s: %w", p.owner(), err)
+		return history, fmt.Errorf("could not read the restore points of %s: %w", history.workloadName(), err)
 	}
 	for _, point := range points {
-		p.entries = append(p.entries, entryOfPoint(point))
+		history.entries = append(history.entries, entryOfPoint(point))
 	}
 
-	p.agents, p.backupsErr = s.agentsOf(p.replicas[0])
-	if p.agents != nil {
+	history.backupAgents, history.backupsErr = s.backupAgentsOf(history.replicas[0])
+	if history.backupAgents != nil {
 		var snapshots []backup.Snapshot
-		snapshots, p.backupsErr = p.agents.List(ctx)
-		p.addBackups(snapshots)
+		snapshots, history.backupsErr = history.backupAgents.List(ctx)
+		history.addBackups(snapshots)
 	}
 
-	slices.SortStableFunc(p.entries, func(a, b historyEntry) int { return b.Time.Compare(a.Time) })
-	return p, nil
+	slices.SortStableFunc(history.entries, func(a, b historyEntry) int { return b.Time.Compare(a.Time) })
+	return history, nil
 }
 
-// agentsOf returns the backup agents of the repository that a replica would be restored from, or nil if the replica is not backed up.
-func (s server) agentsOf(r replica) (backup.Agents, error) {
+// backupAgentsOf returns the backup agents of the repository that a replica would be restored from, or nil if the replica is not backed up.
+func (s server) backupAgentsOf(r replica) (backup.Agents, error) {
 	raw := r.app.Project.Where(func(raw incus.Instance) bool { return raw.Name == r.Name })[0]
-	name := app.BackupOf(raw.Config).To
+	name := app.BackupOf(raw.Config).To // identifies the homelabops_backup resource
 	if name == "" {
 		return nil, nil
 	}
 
 	agents, err := backup.AgentsIn(r.app.Project, s.Engine.Points(), name)
 	if err == nil {
-		_, err = agents.On("")
+		const anyNode = ""
+		_, err = agents.On(anyNode) // fails unless an agent is running
 	}
 	if err != nil {
 		return nil, err
@@ -171,14 +172,14 @@ func (s server) agentsOf(r replica) (backup.Agents, error) {
 
 func entryOfPoint(p restore.Point) historyEntry {
 	e := historyEntry{Name: p.Name, Kind: restorePointKind, Time: p.Time.UTC(), Cause: p.Why(), Versions: map[string]string{}, point: &p}
-	for _, a := range p.Apps {
+	for _, a := range p.Apps { // the App of a service is named STACK-SERVICE
 		e.Versions[strings.TrimPrefix(a.Name, p.Owner+"-")] = a.Release()
 	}
 
 	switch p.Reason {
 	case restore.Failed, restore.Interrupted:
 		e.Caution = "has the data of a failed version"
-	case restore.Return:
+	case restore.Return: // taken just before the user restored another entry
 		e.Caution = "has the data that you returned from"
 	}
 	return e
@@ -189,7 +190,7 @@ func entryOfPoint(p restore.Point) historyEntry {
 func (p *workloadHistory) addBackups(snapshots []backup.Snapshot) {
 	for _, s := range snapshots {
 		name := app.BackupPoint(s.ID)
-		if s.Owner != p.owner() || slices.ContainsFunc(p.entries, func(e historyEntry) bool { return e.Name == name }) {
+		if s.Owner != p.workloadName() || slices.ContainsFunc(p.entries, func(e historyEntry) bool { return e.Name == name }) {
 			continue
 		}
 
@@ -204,7 +205,7 @@ func (p *workloadHistory) addBackups(snapshots []backup.Snapshot) {
 		switch {
 		case !s.Complete:
 			e.Caution = "is " + s.Outcome()
-		case s.Fuller != "":
+		case s.Fuller != "": // the ID of an earlier backup that has much more data
 			e.Caution = "has much less data than " + app.BackupPoint(s.Fuller)
 		}
 		p.entries = append(p.entries, e)
@@ -247,8 +248,8 @@ func (h historyOutput) print(out io.Writer) error {
 	return printTable(out, rows, footer)
 }
 
-// find returns the entry with the given name or backup ID.
-func (p workloadHistory) find(name string) (historyEntry, error) {
+// findEntry returns the entry with the given name or backup ID.
+func (p workloadHistory) findEntry(name string) (historyEntry, error) {
 	var names []string
 	for _, e := range p.entries {
 		if e.Name == name || e.Name == app.BackupPoint(name) {
@@ -258,7 +259,7 @@ func (p workloadHistory) find(name string) (historyEntry, error) {
 	}
 
 	if p.backupsErr != nil {
-		return historyEntry{}, fmt.Errorf("%s has no restore point %q, and its backups could not be listed: %w", p.owner(), name, p.backupsErr)
+		return historyEntry{}, fmt.Errorf("%s has no restore point %q, and its backups could not be listed: %w", p.workloadName(), name, p.backupsErr)
 	}
-	return historyEntry{}, fmt.Errorf("%s has no entry %q. It has: %s", p.owner(), name, cmp.Or(strings.Join(names, ", "), "none"))
+	return historyEntry{}, fmt.Errorf("%s has no entry %q. It has: %s", p.workloadName(), name, cmp.Or(strings.Join(names, ", "), "none"))
 }

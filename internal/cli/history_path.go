@@ -36,25 +36,26 @@ type fileVersion struct {
 	Backups  []string  `json:"backups"` // newest first
 }
 
+// historyOfPath lists the versions of the path that at names. index is the --index flag, which selects a replica.
 func (s server) historyOfPath(ctx context.Context, at operand, index string) (pathHistory, error) {
-	r, err := s.findOne(ctx, at.words, index)
+	r, err := s.findReplica(ctx, at.nameAndService, index)
 	if err != nil {
 		return pathHistory{}, err
 	}
-	all, err := s.backupsOf(ctx, r)
+	backups, err := s.backupsOf(ctx, r)
 	if err != nil {
 		return pathHistory{}, err
 	}
 	name := path.Clean(at.path)
-	listings, err := all.ListPath(ctx, r.Instance, name)
+	listings, err := backups.ListPath(ctx, r.Instance, name)
 	if err != nil {
 		return pathHistory{}, err
 	}
 	if len(listings) == 0 {
-		return pathHistory{}, fmt.Errorf("no backup of %s has %s. List the folder above it", r.owner(), name)
+		return pathHistory{}, fmt.Errorf("no backup of %s has %s. List the folder above it", r.workloadName(), name)
 	}
 
-	prefix := strings.Join(at.words, "/") + ":"
+	prefix := strings.Join(at.nameAndService, "/") + ":"
 	h := pathHistory{Path: prefix + name}
 	versions := map[string][]fileVersion{}
 	for _, l := range listings {
@@ -86,14 +87,14 @@ func addVersion(known []fileVersion, found fileVersion, id string) []fileVersion
 
 // backupsOf returns the backups of the workload that a replica belongs to, or an error if there are none.
 func (s server) backupsOf(ctx context.Context, r replica) (files.Backups, error) {
-	agents, err := s.agentsOf(r)
+	agents, err := s.backupAgentsOf(r)
 	if err != nil {
 		return files.Backups{}, err
 	}
 	if agents == nil {
-		return files.Backups{}, fmt.Errorf("%s has no argument `backup`", r.owner())
+		return files.Backups{}, fmt.Errorf("%s has no argument `backup`", r.workloadName())
 	}
-	return files.ListBackups(ctx, agents, r.owner())
+	return files.ListBackups(ctx, agents, r.workloadName())
 }
 
 func (h pathHistory) print(out io.Writer) error {

@@ -24,43 +24,45 @@ type restoreInstructions struct {
 	Steps  []string          `json:"steps"`
 }
 
+// restoreInstructions returns the edits that return the workload called name to the history entry called chosen.
 func (s server) restoreInstructions(ctx context.Context, name, chosen string) (restoreInstructions, error) {
-	p, err := s.readHistory(ctx, name)
+	history, err := s.readHistory(ctx, name)
 	if err != nil {
 		return restoreInstructions{}, err
 	}
-	e, err := p.find(chosen)
+	entry, err := history.findEntry(chosen)
 	if err != nil {
 		return restoreInstructions{}, err
 	}
-	pastApps, err := p.appsOf(ctx, e)
+	pastApps, err := history.appsOf(ctx, entry)
 	if err != nil {
 		return restoreInstructions{}, err
 	}
 
-	w := restoreInstructions{historyEntry: e, Owner: p.owner(), Images: map[string]string{}}
+	result := restoreInstructions{historyEntry: entry, Owner: history.workloadName(), Images: map[string]string{}}
 
 	// restore_point only takes effect when its value changes, so restoring the same entry again needs an apply without it. That apply must come
 	// before the image edits, or an old image would start on the current data.
-	if p.replicas[0].Tags.Restored == e.Name {
-		w.addStep("Remove restore_point from the resource, and run `homelabops apply`. That line has acted once, and has to be absent for one apply.")
+	if wasRestoredLast := history.replicas[0].Tags.Restored == entry.Name; wasRestoredLast {
+		result.addStep("Remove restore_point from the resource, and run `homelabops apply`. That line has acted once, and has to be absent for one apply.")
 	}
 
-	// Revert the images of the existing services, then add the services that have been removed since.
-	for _, r := range p.replicas.onePerApp() {
+	// Revert the images of the existing services, then add the services that have been removed since. An upstream is not a service of this
+	// workload, but a separate App that the workload depends on.
+	for _, r := range history.replicas.onePerApp() {
 		if at := slices.IndexFunc(pastApps, func(a restore.App) bool { return a.Name == r.Tags.App }); at >= 0 {
-			w.addImageSteps(r, pastApps[at], s.Remotes)
+			result.addImageSteps(r, pastApps[at], s.Remotes)
 		}
 	}
 	for _, a := range pastApps {
-		if !a.Upstream && !slices.Contains(p.replicas.apps(), a.Name) {
-			w.addStep("In the Compose file, add the service %s again, with `image: %s`.", strings.TrimPrefix(a.Name, p.owner()+"-"), a.Image)
+		if !a.Upstream && !slices.Contains(history.replicas.appNames(), a.Name) {
+			result.addStep("In the Compose file, add the service %s again, with `image: %s`.", strings.TrimPrefix(a.Name, history.workloadName()+"-"), a.Image)
 		}
 	}
 
-	w.addStep("In the resource with name = %q, set `restore_point = %q`.", p.owner(), e.Name)
-	w.addStep("Run `homelabops apply`.")
-	return w, nil
+	result.addStep("In the resource with name = %q, set `restore_point = %q`.", history.workloadName(), entry.Name)
+	result.addStep("Run `homelabops apply`.")
+	return result, nil
 }
 
 // appsOf returns the workload's Apps, with their images and versions, as they were at the time of an entry.
@@ -69,7 +71,7 @@ func (p workloadHistory) appsOf(ctx context.Context, e historyEntry) (all []rest
 		return e.point.Apps, nil
 	}
 
-	manifest, err := p.agents.Manifest(ctx, *e.snapshot)
+	manifest, err := p.backupAgents.Manifest(ctx, *e.snapshot)
 	if err != nil {
 		return nil, fmt.Errorf("could not read backup %s: %w", e.snapshot.ID, err)
 	}
@@ -87,8 +89,9 @@ func (w *restoreInstructions) addStep(format string, arguments ...any) {
 // moved to a newer build, because the restore brings back the old build.
 func (w *restoreInstructions) addImageSteps(r replica, pastApp restore.App, remotes map[string]plan.ImageRemote) {
 	currentImage, _ := r.image()
+	currentVersion := r.Tags.Version
 	switch service := r.service(); {
-	case pastApp.Image == "" && pastApp.Version != r.Tags.Version: // earlier provider releases didn't record the image
+	case pastApp.Image == "" && pastApp.Version != currentVersion: // earlier provider releases didn't record the image
 		w.addStep("Give %s the image of version %s.", r.Tags.App, pastApp.Version)
 	case pastApp.Image == "" || plan.SameImage(pastApp.Image, currentImage, remotes): // nothing to edit
 	case service != "":
@@ -99,13 +102,13 @@ func (w *restoreInstructions) addImageSteps(r replica, pastApp restore.App, remo
 		w.addStep("In the resource with name = %q, set `image = %q`. It now has %q.", r.Tags.App, pastApp.Image, currentImage)
 	}
 
-	versionDiffers := pastApp.Version != "" && pastApp.Version != r.Tags.Version
-	if written := r.followSettings().version; written != "" && versionDiffers {
+	versionDiffers := pastApp.Version != "" && pastApp.Version != currentVersion
+	if versionArgument := r.followSettings().versionArgument; versionArgument != "" && versionDiffers {
 		argument := "version"
 		if r.service() != "" {
 			argument = "overrides." + r.service() + ".version"
 		}
-		w.addStep("In the resource with name = %q, change %s from %q to %q.", r.owner(), argument, written, pastApp.Version)
+		w.addStep("In the resource with name = %q, change %s from %q to %q.", r.workloadName(), argument, versionArgument, pastApp.Version)
 	}
 }
 

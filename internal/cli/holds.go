@@ -33,11 +33,11 @@ const (
 
 // followSettings holds the resource arguments that control how a replica follows its image tag.
 type followSettings struct {
-	follows       bool // follow_tag of an App, or follow_tags of a stack
-	minAge        time.Duration
-	version       string // the `version` argument, with which the user accepts a major version
-	upgradeTo     string // the database version that the user has agreed to upgrade to
-	sharesNetwork bool   // the service is on a network that is shared with other stacks
+	followsTag      bool // follow_tag of an App, or follow_tags of a stack
+	minAge          time.Duration
+	versionArgument string // the `version` argument, with which the user accepts a major version
+	upgradeTo       string // the database version that the user has agreed to upgrade to
+	sharesNetwork   bool   // the service is on a network that is shared with other stacks
 }
 
 // followSettings reads the settings from the copy of the resource's arguments that is stored on the instance.
@@ -49,9 +49,9 @@ func (r replica) followSettings() (f followSettings) {
 	}
 
 	all, _ := argument.Unpack(packed, tftypes.DynamicPseudoType) // without stored arguments, all settings stay zero
-	_ = all[flag].As(&f.follows)
+	_ = all[flag].As(&f.followsTag)
 	f.minAge = argument.ParseInterval(stringAt(all, "min_age"))
-	f.version = cmp.Or(stringAt(all, "version"), stringAt(all, "overrides", r.service(), "version"))
+	f.versionArgument = cmp.Or(stringAt(all, "version"), stringAt(all, "overrides", r.service(), "version"))
 	f.upgradeTo = stringAt(all, "overrides", r.service(), "upgrade_to")
 	return f
 }
@@ -72,7 +72,8 @@ func stringAt(all map[string]tftypes.Value, path ...string) (text string) {
 	return stringAt(inner, path[1:]...)
 }
 
-// hasData reports whether a new version of the replica could modify persistent data.
+// hasData reports whether a new version of the replica could modify persistent data: in its volumes, in the network shares and shared storage that
+// its launcher (the provider's wrapper around the main process) mounts, or in other stacks that it can reach over a shared network.
 func (r replica) hasData() bool {
 	settings, _ := launcher.Parse(r.Config[launcher.Key])
 	hasShares := len(settings.WrittenShares())+len(settings.Shared) > 0
@@ -82,30 +83,31 @@ func (r replica) hasData() bool {
 // movedTag describes an image tag that now points to a different build than the one that a replica runs.
 type movedTag struct {
 	followSettings
-	present, latest follow.Build
-	last            app.LastUpdate
+	running, latest follow.Build
+	lastUpdate      app.LastUpdate // its Digest is the build that was rolled back, if any
 	rules           versionRules
 	hasData         bool
 }
 
 // whyHeld returns the reason why a plan would not install the latest build, or "" if the instance's metadata shows none.
 func (m movedTag) whyHeld(now time.Time) string {
-	p := plan.Plan{Versions: m.rules.ofType, To: m.version}
+	// HoldReason compares the plans with and without the new image. The command has no real plan, so one minimal plan stands in for both.
+	p := plan.Plan{Versions: m.rules.typePolicy, To: m.versionArgument}
 	u := follow.Update{
-		From: m.present.Version, To: m.latest.Version, Data: m.hasData, Plan: p, Without: p, Tagged: true,
-		Database: m.present.Contains(), NextDatabase: m.latest.Contains(), Written: m.version,
+		From: m.running.Version, To: m.latest.Version, Data: m.hasData, Plan: p, Without: p, Tagged: true,
+		Database: m.running.Contains(), NextDatabase: m.latest.Contains(), Written: m.versionArgument,
 	}
 	holdReason, _, _ := strings.Cut(u.HoldReason(), ". ") // only the first sentence; the plan shows the advice that follows
-	isUpgraded := m.upgradeTo != "" && m.upgradeTo == u.NextDatabase.Version
+	isUpgradeAccepted := m.upgradeTo != "" && m.upgradeTo == u.NextDatabase.Version
 
 	switch eligibleAt := follow.EligibleAt(m.latest.Created, m.minAge); {
-	case !m.follows:
+	case !m.followsTag:
 		return ""
-	case m.last.Digest == m.latest.Digest:
-		return "held: this build was rolled back on " + m.last.Time.Format(dayLayout)
+	case m.lastUpdate.Digest == m.latest.Digest:
+		return "held: this build was rolled back on " + m.lastUpdate.Time.Format(dayLayout)
 	case m.minAge > 0 && eligibleAt.After(now):
 		return "waits for min_age, at least until " + eligibleAt.UTC().Format(dayLayout)
-	case holdReason != "" && !isUpgraded:
+	case holdReason != "" && !isUpgradeAccepted:
 		return "held: " + holdReason
 	}
 	return ""
@@ -131,10 +133,10 @@ func (s server) updateNotices(ctx context.Context, chosen replicas) []updateNoti
 	ctx, stop := context.WithTimeout(ctx, registryTimeout)
 	defer stop()
 
-	first := chosen.onePerApp()
-	found := make([][]updateNotice, len(first))
+	perApp := chosen.onePerApp()
+	found := make([][]updateNotice, len(perApp))
 	var queries sync.WaitGroup
-	for n, r := range first {
+	for n, r := range perApp {
 		queries.Go(func() { found[n] = s.noticesOf(ctx, r, chosen) })
 	}
 	queries.Wait()
@@ -144,11 +146,12 @@ func (s server) updateNotices(ctx context.Context, chosen replicas) []updateNoti
 // noticesOf returns the notices for one replica. all must include the other replicas of its stack.
 func (s server) noticesOf(ctx context.Context, r replica, all replicas) (found []updateNotice) {
 	add := func(kind, format string, args ...any) {
-		found = append(found, updateNotice{Name: r.owner(), Service: r.service(), Kind: kind, Text: fmt.Sprintf(format, args...)})
+		found = append(found, updateNotice{Name: r.workloadName(), Service: r.service(), Kind: kind, Text: fmt.Sprintf(format, args...)})
 	}
 
+	// The instance records its last update only if that was rolled back (last.Image is set), or may be broken (last.Doubt says why).
 	last, isHeld := app.LastUpdateOf(r.Config), false
-	if r.followSettings().follows {
+	if r.followSettings().followsTag {
 		if image, err := s.imageOf(r); err == nil && image != nil {
 			if u, _ := image.checkMovedTag(ctx, all); u.Held != "" {
 				add("held", "%s %s", u.Available, strings.Replace(u.Held, "held: ", "is not installed: ", 1))

@@ -20,19 +20,19 @@ import (
 //
 // It implements fs.FS, through which printer reads the log files.
 type replicaLog struct {
-	volume   logs.Volume
-	label    string
-	isWanted bool // the replica still exists and is being followed
+	volume     logs.Volume
+	label      string
+	isFollowed bool // the replica still exists and is being followed
 
-	tree     incus.Tree
-	printer  *runs.Printer
-	text     bytes.Buffer // read, but not printed yet
-	lastRead time.Time    // last successful read; zero once an outage has been reported
+	tree      incus.Tree    // the SFTP connection to the volume; zero while closed
+	printer   *runs.Printer // copies new lines from the volume, which has one file per start of the service, to text
+	unprinted bytes.Buffer  // read, but not printed yet
+	lastRead  time.Time     // last successful read; zero once an outage has been reported
 }
 
 func newReplicaLog(volume logs.Volume, label string) *replicaLog {
 	l := &replicaLog{volume: volume, label: label, lastRead: time.Now()}
-	l.printer = runs.NewPrinter(&l.text, l)
+	l.printer = runs.NewPrinter(&l.unprinted, l)
 	return l
 }
 

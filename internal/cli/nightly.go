@@ -25,7 +25,7 @@ a problem only in its first night. The folder logs has the output of the last
 		Example: "  # in crontab -e\n  0 4 * * * ~/.local/bin/homelabops nightly /srv/homelab",
 		Args:    argsBetween(0, 1),
 		RunE: func(cmd *cobra.Command, arguments []string) error {
-			folder := cmp.Or(cmp.Or(arguments...), ".")
+			folder := cmp.Or(cmp.Or(arguments...), ".") // the optional argument, or else the working directory
 			nightly.KeepFilesPrivate()
 			good, err := nightly.Job{Folder: folder, Program: terraform.Find(folder), Out: cmd.OutOrStdout()}.Run(cmd.Context())
 			if err == nil && !good {

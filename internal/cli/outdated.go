@@ -38,7 +38,7 @@ type update struct {
 	Error     string         `json:"error"`
 }
 
-func outdatedCommand(s *settings) *cobra.Command {
+func outdatedCommand(s *serverOptions) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "outdated [NAME]",
 		Short: "List moved tags and newer versions",
@@ -49,12 +49,12 @@ It takes logins and mirrors from image_remotes in the provider block of this fol
 It exits with 1 if it could not check an image.`,
 		Example:           "  homelabops outdated\n  homelabops outdated shop --json",
 		Args:              argsBetween(0, 1),
-		ValidArgsFunction: s.complete(1),
+		ValidArgsFunction: s.completeNames(1),
 	}
 	asJSON := jsonFlag(cmd)
 
 	cmd.RunE = s.withServer(func(ctx context.Context, on server, words []string) error {
-		chosen, err := on.find(ctx, words...)
+		chosen, err := on.findReplicas(ctx, words...)
 		if err != nil {
 			return err
 		}
@@ -95,7 +95,8 @@ func printUpdates(out io.Writer, all []update) error {
 	return printTable(out, rows, nil)
 }
 
-// onePerApp returns the first replica of each service, App or instance, without the provider's own agents. all must be grouped by App.
+// onePerApp returns the first replica of each service, App or instance, without the agents that the provider runs for backups, monitoring and the
+// Docker socket. all must be grouped by App.
 func (all replicas) onePerApp() replicas {
 	own := all.where(func(r replica) bool { return !app.IsAgent(r.Config) })
 	return slices.CompactFunc(own, func(a, b replica) bool { return a.Tags.App == b.Tags.App })
@@ -122,7 +123,7 @@ func (s server) findUpdates(ctx context.Context, chosen replicas) []update {
 		}
 
 		for _, u := range found {
-			u.Name = r.owner()
+			u.Name = r.workloadName()
 			u.Service = r.service()
 			u.Image, _ = r.image()
 			all = append(all, u)
@@ -141,7 +142,7 @@ func (r replica) image() (string, version.Database) {
 type runningImage struct {
 	replica
 	tag      string
-	source   follow.Source
+	source   follow.Source // looks up the builds of the tag
 	rules    versionRules
 	registry *registry.Client
 }
@@ -156,20 +157,20 @@ func (s server) imageOf(r replica) (*runningImage, error) {
 		return nil, errors.New("its instance doesn't record the name of its image")
 	}
 	ref, _, err := plan.ResolveImage(name, s.Remotes)
-	at, inRegistry := image.RegistryName(name, s.Remotes)
+	registryName, inRegistry := image.RegistryName(name, s.Remotes)
 	hasOnlyDigest := ref.Tag == "" && ref.Digest != ""
 	if err != nil || !inRegistry || hasOnlyDigest {
 		return nil, err
 	}
-	kind, err := s.Engine.Types.Get(r.Tags.Type)
+	appType, err := s.Engine.Types.Get(r.Tags.Type)
 	if err != nil {
 		return nil, err
 	}
 
-	at.Reference = ref.Tag
-	source, _ := follow.SourceOf(s.Engine, name, kind)
-	source.Name = at // look up the tag, even if the name also pins a digest
-	rules := versionRules{ofType: kind.Type().Versions, ofDatabase: database.Policy()}
+	registryName.Reference = ref.Tag
+	source, _ := follow.SourceOf(s.Engine, name, appType)
+	source.Name = registryName // look up the tag, even if the name also pins a digest
+	rules := versionRules{typePolicy: appType.Type().Versions, databasePolicy: database.Policy()}
 	return &runningImage{replica: r, tag: ref.Tag, source: source, rules: rules, registry: s.Engine.Registry}, nil
 }
 
@@ -183,7 +184,7 @@ func (i runningImage) updates(ctx context.Context, others replicas) (all []updat
 		all = i.rules.updatesAmong(i.tag, tags, func(tag string) time.Time { return i.source.Created(ctx, tag) })
 	}
 
-	last := app.LastUpdateOf(i.Config)
+	last := app.LastUpdateOf(i.Config) // last.Image is set if the last update was rolled back
 	for n, u := range all {
 		if strings.HasSuffix(last.Image, ":"+u.Available) {
 			all[n].Held = "rolled back on " + last.Time.Format(dayLayout)
@@ -197,7 +198,8 @@ func (i runningImage) updates(ctx context.Context, others replicas) (all []updat
 	return all, err
 }
 
-// checkMovedTag returns the update to the build that the tag now points to, or the zero update if the tag has not moved.
+// checkMovedTag returns the update to the build that the tag now points to, or the zero update if the tag has not moved. It may return
+// both an update and an error, if the tag has moved but its new build could not be read. others must include the replicas of the same stack.
 func (i runningImage) checkMovedTag(ctx context.Context, others replicas) (update, error) {
 	if i.Tags.Digest == "" {
 		return update{}, errors.New("its instance doesn't record which build of the tag it has")
@@ -212,8 +214,10 @@ func (i runningImage) checkMovedTag(ctx context.Context, others replicas) (updat
 	u.Available = latest.String()
 	u.Moved = true
 	if err == nil {
-		hasData := slices.ContainsFunc(others, func(r replica) bool { return r.owner() == i.owner() && r.hasData() })
-		m := movedTag{followSettings: i.followSettings(), present: present, latest: latest, last: app.LastUpdateOf(i.Config), rules: i.rules, hasData: hasData}
+		hasData := slices.ContainsFunc(others, func(r replica) bool { return r.workloadName() == i.workloadName() && r.hasData() })
+		m := movedTag{
+			followSettings: i.followSettings(), running: present, latest: latest, lastUpdate: app.LastUpdateOf(i.Config), rules: i.rules, hasData: hasData,
+		}
 		u.Held = m.whyHeld(time.Now())
 	}
 	return u, err

@@ -14,9 +14,10 @@ import (
 
 // versionRules holds the version policies that a plan applies to an update: the policy of the App's type, and the policy of the database software in
 // the image. Either may be nil.
-type versionRules struct{ ofType, ofDatabase *version.Policy }
+type versionRules struct{ typePolicy, databasePolicy *version.Policy }
 
-func (r versionRules) policy() *version.Policy { return cmp.Or(r.ofType, r.ofDatabase) }
+// policy returns the policy by which tags are parsed and compared.
+func (r versionRules) policy() *version.Policy { return cmp.Or(r.typePolicy, r.databasePolicy) }
 
 func (r versionRules) isVersion(tag string) bool {
 	_, err := version.ParseFor(r.policy(), tag)
@@ -28,10 +29,10 @@ func (r versionRules) classify(from, to string) update {
 	u := update{Available: to}
 	u.Change, _ = version.Classify(r.policy(), from, to)
 
-	switch verdict := version.CheckStep(r.ofType, from, to); {
+	switch verdict := version.CheckStep(r.typePolicy, from, to); {
 	case !verdict.Allowed:
 		u.Note = "refused: " + verdict.Reason
-	case verdict.Upgrade, r.ofDatabase != nil && u.Change == version.Major:
+	case verdict.Upgrade, r.databasePolicy != nil && u.Change == version.Major:
 		u.Note = "needs an upgrade of the data"
 	}
 	return u
@@ -50,13 +51,13 @@ func tagPattern(tag string) string {
 
 // isNewer reports whether tag is newer than another tag with the same pattern. If the versions are equal, build numbers such as "-ls12" decide.
 func (r versionRules) isNewer(tag, than string) bool {
-	a, invalid := version.ParseFor(r.policy(), tag)
-	b, err := version.ParseFor(r.policy(), than)
-	if invalid != nil || err != nil {
+	a, tagErr := version.ParseFor(r.policy(), tag)
+	b, thanErr := version.ParseFor(r.policy(), than)
+	if tagErr != nil || thanErr != nil {
 		return false
 	}
 
-	byValue := func(a, b string) int { return cmp.Or(len(a)-len(b), cmp.Compare(a, b)) }
+	byValue := func(a, b string) int { return cmp.Or(len(a)-len(b), cmp.Compare(a, b)) } // compares strings of digits as numbers
 	return cmp.Or(a.Compare(b), slices.CompareFunc(number.FindAllString(tag, -1), number.FindAllString(than, -1), byValue)) > 0
 }
 
@@ -105,7 +106,7 @@ func (r versionRules) newerThan(present string, tags []string) []update {
 		}
 
 		u := r.classify(present, tag)
-		k := kind{u.Change, version.CheckStep(r.ofType, present, tag).Allowed}
+		k := kind{u.Change, version.CheckStep(r.typePolicy, present, tag).Allowed}
 		if r.isNewer(tag, cmp.Or(newest[k].Available, present)) {
 			newest[k] = u
 		}

@@ -45,7 +45,8 @@ func oneLine(text string) string { return strings.Join(strings.Fields(mask.Plain
 
 // printTable prints rows in aligned columns, with "-" for empty cells. The footer lines follow after a blank line.
 func printTable(out io.Writer, rows [][]string, footer []string) error {
-	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	const columnGap = 2
+	table := tabwriter.NewWriter(out, 0, 0, columnGap, ' ', 0)
 	for _, row := range rows {
 		var cells []string
 		for _, cell := range row {

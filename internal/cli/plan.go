@@ -28,6 +28,9 @@ whichever has initialized the folder.`
 
 const fullFlag, jsonFlagName = "full", "json"
 
+// workingDirectory, as the folder of a command, makes it run in the working directory of this process.
+const workingDirectory = ""
+
 func planCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "plan [ARGUMENT...]",
@@ -73,7 +76,7 @@ func showPlan(cmd *cobra.Command, userArgs []string) error {
 		return errors.New("a remote run and -refresh-only have no short form. Leave out --json")
 	}
 
-	r, err := newRunner(cmd)
+	r, err := newTerraformRunner(cmd)
 	if err != nil {
 		return err
 	}
@@ -82,12 +85,12 @@ func showPlan(cmd *cobra.Command, userArgs []string) error {
 		return r.runInteractively("plan", userArgs)
 	}
 
-	saved, err := r.plan(arguments)
+	saved, err := r.savePlan(arguments)
 	switch {
 	case err != nil:
 		return err
 	case asJSON:
-		err = printJSON(cmd.OutOrStdout(), saved.short)
+		err = printJSON(cmd.OutOrStdout(), saved.shortPlan)
 	case saved.lacksVariable():
 		return r.runToPromptForVariable("plan", userArgs)
 	default:
@@ -96,37 +99,38 @@ func showPlan(cmd *cobra.Command, userArgs []string) error {
 	if err != nil {
 		return err
 	}
-	return exitCode(saved.code)
+	return exitCode(saved.exitStatus)
 }
 
+// runsRemotely reports whether HCP Terraform or a similar service executes the plans of the working directory.
 func runsRemotely(cmd *cobra.Command) bool {
 	return terraform.RunsRemotely(cmd.Context(), terraform.Find("."), ".")
 }
 
-// runner runs Terraform in the working directory.
-type runner struct {
+// terraformRunner runs Terraform in the working directory.
+type terraformRunner struct {
 	cmd     *cobra.Command
 	program string
 	tempDir string // private to the user, because a saved plan contains secrets
 }
 
-func newRunner(cmd *cobra.Command) (runner, error) {
+func newTerraformRunner(cmd *cobra.Command) (terraformRunner, error) {
 	tempDir, err := os.MkdirTemp("", "homelabops-")
-	return runner{cmd: cmd, program: terraform.Find("."), tempDir: tempDir}, err
+	return terraformRunner{cmd: cmd, program: terraform.Find("."), tempDir: tempDir}, err
 }
 
-func (r runner) close() { _ = os.RemoveAll(r.tempDir) }
+func (r terraformRunner) close() { _ = os.RemoveAll(r.tempDir) }
 
 // command returns a Terraform command that ignores TF_CLI_ARGS, because the caller has already added those arguments.
-func (r runner) command(arguments ...string) *exec.Cmd {
-	run := terraform.Command(r.program, "", arguments...)
+func (r terraformRunner) command(arguments ...string) *exec.Cmd {
+	run := terraform.Command(r.program, workingDirectory, arguments...)
 	run.Env = append(run.Environ(), terraform.NoneImplied...)
 	run.Stderr = r.cmd.ErrOrStderr()
 	return run
 }
 
 // output runs Terraform and returns its standard output and exit code.
-func (r runner) output(ctx context.Context, arguments ...string) (output []byte, code int, err error) {
+func (r terraformRunner) output(ctx context.Context, arguments ...string) (output []byte, code int, err error) {
 	var stdout bytes.Buffer
 	run := r.command(arguments...)
 	run.Stdin = r.cmd.InOrStdin() // for -var-file=/dev/stdin
@@ -137,21 +141,21 @@ func (r runner) output(ctx context.Context, arguments ...string) (output []byte,
 
 // savedPlan is the result of `terraform plan`.
 type savedPlan struct {
-	arguments []string
-	file      string
-	code      int
-	events    terraform.Events
-	short     brief.Plan // contains only messages if the plan has failed
+	arguments  []string
+	file       string
+	exitStatus int
+	events     terraform.Events
+	shortPlan  brief.Plan // contains only messages if the plan has failed
 }
 
-func (s savedPlan) hasFailed() bool { return s.code != 0 && s.code != 2 } // with -detailed-exitcode, 2 means that there are changes
+func (s savedPlan) hasFailed() bool { return s.exitStatus != 0 && s.exitStatus != 2 } // with -detailed-exitcode, 2 means that there are changes
 
 func (s savedPlan) lacksVariable() bool {
 	return slices.ContainsFunc(s.events.Diagnostics(), func(d terraform.Diagnostic) bool { return d.Summary == "No value for required variable" })
 }
 
-// plan saves a plan and builds its short form. If `terraform plan` itself fails, that is reported by savedPlan.hasFailed, not by the error.
-func (r runner) plan(arguments []string) (s savedPlan, err error) {
+// savePlan saves a plan and builds its short form. If `terraform plan` itself fails, that is reported by savedPlan.hasFailed, not by the error.
+func (r terraformRunner) savePlan(arguments []string) (s savedPlan, err error) {
 	ctx := r.cmd.Context()
 	s.arguments = arguments
 	s.file = cmp.Or(outFlagValue(arguments), filepath.Join(r.tempDir, "plan"))
@@ -159,7 +163,7 @@ func (r runner) plan(arguments []string) (s savedPlan, err error) {
 	if err != nil {
 		return s, err
 	}
-	s.code, s.events = code, terraform.ParseEvents(output)
+	s.exitStatus, s.events = code, terraform.ParseEvents(output)
 
 	var shown terraform.Shown
 	if !s.hasFailed() {
@@ -176,7 +180,7 @@ func (r runner) plan(arguments []string) (s savedPlan, err error) {
 			return s, fmt.Errorf("could not read the plan of %s. Nothing was changed. Add --full", filepath.Base(r.program))
 		}
 	}
-	s.short = brief.Of(shown, s.events.Diagnostics())
+	s.shortPlan = brief.Of(shown, s.events.Diagnostics())
 	return s, nil
 }
 

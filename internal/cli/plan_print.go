@@ -23,26 +23,26 @@ const maxNameWidth = 28
 func printPlan(cmd *cobra.Command, saved savedPlan) {
 	out := cmd.OutOrStdout()
 	width := 0
-	for _, r := range saved.short.Resources {
+	for _, r := range saved.shortPlan.Resources {
 		if length := utf8.RuneCountInString(r.Name); length <= maxNameWidth {
 			width = max(width, length)
 		}
 	}
-	for _, r := range saved.short.Resources {
+	for _, r := range saved.shortPlan.Resources {
 		printResource(out, r, width)
 	}
-	for _, m := range saved.short.Messages {
+	for _, m := range saved.shortPlan.Messages {
 		printMessage(cmd, m)
 	}
 
-	if saved.hasFailed() {
+	if saved.hasFailed() { // print any output of Terraform that was not JSON, and no blank line if there is none
 		fmt.Fprint(cmd.ErrOrStderr(), strings.TrimPrefix(saved.events.Text()+"\n", "\n"))
 		return
 	}
-	if len(saved.short.Resources)+len(saved.short.Messages) > 0 {
+	if len(saved.shortPlan.Resources)+len(saved.shortPlan.Messages) > 0 {
 		fmt.Fprintln(out)
 	}
-	if totals := saved.short.Totals(); totals != "" {
+	if totals := saved.shortPlan.Totals(); totals != "" {
 		if workspace := terraform.Workspace(); workspace != "default" {
 			totals += fmt.Sprintf(", in the workspace %q", workspace)
 		}
@@ -68,7 +68,7 @@ func printResource(out io.Writer, r brief.Resource, width int) {
 	fmt.Fprintln(out, name+strings.ReplaceAll(text, "\n", "\n"+indent))
 }
 
-// wholePlanCommand returns the command that shows the same plan in full. It leaves out the values of -var, which may be secrets.
+// wholePlanCommand returns the command that shows the same plan in full. It leaves out -out, and the values of -var, which may be secrets.
 func wholePlanCommand(arguments []string) string {
 	words := []string{"homelabops", "plan", "--full"}
 	for n := 0; n < len(arguments); n++ {

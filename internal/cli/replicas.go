@@ -24,14 +24,14 @@ type replica struct {
 	app inventory.App
 }
 
-// owner returns the name of the Terraform resource (stack, App or instance) that the replica belongs to.
-func (r replica) owner() string { return cmp.Or(app.OwnerOf(r.Config), r.Tags.App) }
+// workloadName returns the name of the Terraform resource (stack, App or instance) that the replica belongs to.
+func (r replica) workloadName() string { return cmp.Or(app.OwnerOf(r.Config), r.Tags.App) }
 
 // service returns the replica's Compose service, or "" if it is not part of a stack.
 func (r replica) service() string { return r.Config[app.KeyService] }
 
-// key returns the ordinal or node name that identifies the replica within its App.
-func (r replica) key() string { return r.Tags.Replica }
+// ordinalOrNode returns the ordinal or node name that identifies the replica within its App.
+func (r replica) ordinalOrNode() string { return r.Tags.Replica }
 
 type replicas []replica
 
@@ -39,8 +39,8 @@ func (all replicas) where(matches func(replica) bool) replicas {
 	return slices.DeleteFunc(slices.Clone(all), func(r replica) bool { return !matches(r) })
 }
 
-// distinct returns the distinct non-empty values of a property, in order of first appearance.
-func (all replicas) distinct(of func(replica) string) (names []string) {
+// distinctValues returns the distinct non-empty values of a property, in order of first appearance.
+func (all replicas) distinctValues(of func(replica) string) (names []string) {
 	for _, r := range all {
 		if name := of(r); name != "" && !slices.Contains(names, name) {
 			names = append(names, name)
@@ -49,13 +49,13 @@ func (all replicas) distinct(of func(replica) string) (names []string) {
 	return names
 }
 
-// list returns the distinct values of a property as text for an error message.
-func (all replicas) list(of func(replica) string) string {
-	return cmp.Or(strings.Join(all.distinct(of), ", "), "none")
+// listForMessage returns the distinct values of a property as text for an error message.
+func (all replicas) listForMessage(of func(replica) string) string {
+	return cmp.Or(strings.Join(all.distinctValues(of), ", "), "none")
 }
 
-func (all replicas) apps() []string {
-	return all.distinct(func(r replica) string { return r.Tags.App })
+func (all replicas) appNames() []string {
+	return all.distinctValues(func(r replica) string { return r.Tags.App })
 }
 
 // listReplicas returns all replicas in the project, sorted by App. It also returns the names of the instances on offline nodes, whose owners are
@@ -67,6 +67,7 @@ func (s server) listReplicas(ctx context.Context) (all replicas, offline []strin
 	}
 	apps := map[string]bool{}
 	for _, raw := range project.Instances {
+		// The provider's temporary instances are no replicas, and neither are links, the containers that connect a network between nodes.
 		isInternal := temporary.IsInstance(raw.Name) || raw.Config[app.KeyLinkOf] != ""
 		if name := raw.Config[app.KeyApp]; name != "" && !isInternal {
 			apps[name] = true
@@ -76,6 +77,7 @@ func (s server) listReplicas(ctx context.Context) (all replicas, offline []strin
 		}
 	}
 
+	// With Known set, the reader uses the instances that were just listed. NoStates skips runtime state such as IP addresses.
 	reader := inventory.Reader{Incus: s.Client, Clock: s.Engine.Clock, States: inventory.NoStates, Known: project}
 	for _, name := range slices.Sorted(maps.Keys(apps)) {
 		a, err := reader.List(ctx, name)
@@ -91,8 +93,8 @@ func (s server) listReplicas(ctx context.Context) (all replicas, offline []strin
 	return all, offline, nil
 }
 
-// find returns the replicas that the arguments NAME [SERVICE...] select, or all replicas if there are no arguments.
-func (s server) find(ctx context.Context, words ...string) (replicas, error) {
+// findReplicas returns the replicas that the arguments NAME [SERVICE...] select, or all replicas if there are no arguments.
+func (s server) findReplicas(ctx context.Context, words ...string) (replicas, error) {
 	all, offline, err := s.listReplicas(ctx)
 	if err != nil || len(words) == 0 {
 		return all, err
@@ -107,56 +109,56 @@ func (s server) find(ctx context.Context, words ...string) (replicas, error) {
 
 // named returns the replicas of the workload called name, restricted to the given services, if any. name may also be the Incus name of a single instance.
 func (all replicas) named(project, name string, services []string) (replicas, error) {
-	found := all.where(func(r replica) bool { return r.owner() == name })
+	found := all.where(func(r replica) bool { return r.workloadName() == name })
 	if len(found) == 0 {
 		found = all.where(func(r replica) bool { return r.Name == name })
 	}
 	if len(found) == 0 {
-		return nil, fmt.Errorf("project %s has no stack, App or instance %q. It has: %s", project, name, all.list(replica.owner))
+		return nil, fmt.Errorf("project %s has no stack, App or instance %q. It has: %s", project, name, all.listForMessage(replica.workloadName))
 	}
 
 	for _, service := range services {
-		if !slices.Contains(found.distinct(replica.service), service) {
-			return nil, fmt.Errorf("%s has no service %q. It has: %s", name, service, found.list(replica.service))
+		if !slices.Contains(found.distinctValues(replica.service), service) {
+			return nil, fmt.Errorf("%s has no service %q. It has: %s", name, service, found.listForMessage(replica.service))
 		}
 	}
 	return found.where(func(r replica) bool { return len(services) == 0 || slices.Contains(services, r.service()) }), nil
 }
 
-// findOne returns one replica of the App or service that words select: the one whose key is index or, if index is empty, the first that is running.
+// findReplica returns one replica of the App or service that words select: the one whose key is index or, if index is empty, the first that is running.
 // If none is running, it returns the first.
-func (s server) findOne(ctx context.Context, words []string, index string) (replica, error) {
-	found, err := s.find(ctx, words...)
+func (s server) findReplica(ctx context.Context, words []string, index string) (replica, error) {
+	found, err := s.findReplicas(ctx, words...)
 	if err != nil {
 		return replica{}, err
 	}
-	if len(found.apps()) > 1 {
-		return replica{}, fmt.Errorf("name a service of %s. It has: %s", words[0], found.list(replica.service))
+	if len(found.appNames()) > 1 {
+		return replica{}, fmt.Errorf("name a service of %s. It has: %s", words[0], found.listForMessage(replica.service))
 	}
 	if index == "" {
 		return found[max(slices.IndexFunc(found, replica.Running), 0)], nil
 	}
 
-	at := slices.IndexFunc(found, func(r replica) bool { return r.key() == index })
+	at := slices.IndexFunc(found, func(r replica) bool { return r.ordinalOrNode() == index })
 	if at < 0 {
-		return replica{}, fmt.Errorf("%s has no replica %q. It has: %s", strings.Join(words, "/"), index, found.list(replica.key))
+		return replica{}, fmt.Errorf("%s has no replica %q. It has: %s", strings.Join(words, "/"), index, found.listForMessage(replica.ordinalOrNode))
 	}
 	return found[at], nil
 }
 
 const indexUsage = "number or node of the replica (default: the first that runs)"
 
-// complete returns a shell completion function for up to maxArgs arguments. It offers workload names for the first argument, and that workload's
+// completeNames returns a shell completion function for up to maxArgs arguments. It offers workload names for the first argument, and that workload's
 // services for the others.
-func (s *settings) complete(maxArgs int) cobra.CompletionFunc {
+func (s *serverOptions) completeNames(maxArgs int) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, words []string, _ string) (choices []string, _ cobra.ShellCompDirective) {
 		property := replica.service
 		if len(words) == 0 {
-			property = replica.owner
+			property = replica.workloadName
 		}
 		offer := s.withServer(func(ctx context.Context, on server, name []string) error {
-			found, err := on.find(ctx, name...)
-			choices = found.distinct(property)
+			found, err := on.findReplicas(ctx, name...)
+			choices = found.distinctValues(property)
 			return err
 		})
 

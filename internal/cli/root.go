@@ -87,7 +87,7 @@ by the variables HOMELABOPS_*, or else on this machine.`,
 		return fmt.Errorf("%w. See `%s --help`", err, cmd.CommandPath())
 	})
 
-	s := &settings{options: options}
+	s := &serverOptions{options: options}
 	onServer := []*cobra.Command{
 		statusCommand(s), logsCommand(s), execCommand(s), cpCommand(s), dfCommand(s), outdatedCommand(s),
 		restartCommand(s), backupCommand(s), historyCommand(s), switchoverCommand(s),
@@ -97,7 +97,7 @@ by the variables HOMELABOPS_*, or else on this machine.`,
 		cmd.Flags().StringVar(&s.project, "project", "", "project of Incus")
 		root.AddCommand(cmd)
 	}
-	root.AddCommand(movein.Command(), planCommand(), applyCommand(), nightlyCommand())
+	root.AddCommand(movein.Command(), planCommand(), applyCommand(), nightlyCommand()) // movein.Command is `homelabops init`
 	return root
 }
 

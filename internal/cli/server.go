@@ -24,8 +24,8 @@ import (
 // connectTimeout is how long to wait for the server's first response.
 const connectTimeout = 15 * time.Second
 
-// settings holds the options and flags that select the server.
-type settings struct {
+// serverOptions holds the options and flags that select the server.
+type serverOptions struct {
 	options         provider.Options
 	remote, project string
 }
@@ -33,11 +33,11 @@ type settings struct {
 // server is a working connection to an Incus server.
 type server struct {
 	*connection.Connection
-	name string
+	name string // the name that the server reports for itself
 }
 
 // withServer returns a cobra RunE function that connects to the server, calls run, and closes the connection.
-func (s *settings) withServer(run func(context.Context, server, []string) error) func(*cobra.Command, []string) error {
+func (s *serverOptions) withServer(run func(context.Context, server, []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, arguments []string) error {
 		found, err := s.connect(cmd.Context())
 		if err != nil {
@@ -49,7 +49,7 @@ func (s *settings) withServer(run func(context.Context, server, []string) error)
 }
 
 // connect connects to the server and checks that it responds.
-func (s *settings) connect(ctx context.Context) (server, error) {
+func (s *serverOptions) connect(ctx context.Context) (server, error) {
 	arguments, err := s.providerConfig()
 	if err != nil {
 		return server{}, err
@@ -79,8 +79,9 @@ var serverArguments = []string{"address", "remote", "client_certificate", "clien
 //
 // Some values can only be computed by Terraform. If such a value selects the server or the project, its environment variable must be set, because
 // falling back to a default could address the wrong server.
-func (s *settings) providerConfig() ([]byte, error) {
-	all, err := terraform.ProviderArguments(s.options.Configuration)
+func (s *serverOptions) providerConfig() ([]byte, error) {
+	configFolder := s.options.Configuration
+	all, err := terraform.ProviderArguments(configFolder)
 	if err != nil {
 		return nil, err
 	}

@@ -20,7 +20,7 @@ type status struct {
 	Updates []updateNotice `json:"updates"`
 }
 
-func statusCommand(s *settings) *cobra.Command {
+func statusCommand(s *serverOptions) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "status [NAME]",
 		Aliases: []string{"ps"},
@@ -30,18 +30,18 @@ func statusCommand(s *settings) *cobra.Command {
 			"With a name, it also asks the web pages of that stack or App.",
 		Example:           "  homelabops status\n  homelabops status shop --json",
 		Args:              argsBetween(0, 1),
-		ValidArgsFunction: s.complete(1),
+		ValidArgsFunction: s.completeNames(1),
 	}
 	asJSON := jsonFlag(cmd)
 
 	cmd.RunE = s.withServer(func(ctx context.Context, on server, words []string) error {
-		chosen, err := on.find(ctx, words...)
+		chosen, err := on.findReplicas(ctx, words...)
 		if err != nil {
 			return err
 		}
-		var only []string
+		var only []string // the Apps to inspect; nil means all
 		if len(words) > 0 {
-			only = chosen.apps()
+			only = chosen.appNames()
 		}
 
 		var overview status
@@ -64,7 +64,7 @@ func statusCommand(s *settings) *cobra.Command {
 func (s server) audit(ctx context.Context, chosen replicas) (problems []string) {
 	for _, r := range chosen.onePerApp() {
 		for _, w := range s.Engine.Audit(ctx, r.app) {
-			problems = append(problems, r.owner()+": "+strings.TrimSuffix(w.Text, "."))
+			problems = append(problems, r.workloadName()+": "+strings.TrimSuffix(w.Text, "."))
 		}
 	}
 	return problems
@@ -73,6 +73,7 @@ func (s server) audit(ctx context.Context, chosen replicas) (problems []string) 
 // roleColumn is the position at which the NODE, ROLE and LAG columns are inserted. They appear only if a database cluster is listed.
 const roleColumn = 5
 
+// lagText formats the replication lag of a database member, or returns "" if there is no value.
 func lagText(bytes *int64) string {
 	if bytes == nil {
 		return ""
@@ -87,7 +88,7 @@ func printStatus(out io.Writer, o status) error {
 		rows[0] = slices.Insert(rows[0], roleColumn, "NODE", "ROLE", "LAG")
 	}
 	for _, r := range o.Instances {
-		build := cmp.Or(r.Version, fmt.Sprintf("%.19s", r.Digest))
+		build := cmp.Or(r.Version, fmt.Sprintf("%.19s", r.Digest)) // "sha256:" and 12 digits
 		row := []string{r.Name, r.Service, r.Instance, build, r.Health, strings.Join(r.Ports, ", "), r.BackupText()}
 		if hasRoles {
 			row = slices.Insert(row, roleColumn, r.Node, r.Role, lagText(r.Lag))

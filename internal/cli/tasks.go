@@ -21,7 +21,7 @@ func (s server) taskRunner(cmd *cobra.Command) task.Runner {
 	return task.NewRunner(s.Connection, func(line string) { cmd.PrintErrln(line) })
 }
 
-func restartCommand(s *settings) *cobra.Command {
+func restartCommand(s *serverOptions) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restart NAME [SERVICE...]",
 		Short: "Restart a stack, a service or an App, and wait until it is healthy",
@@ -32,13 +32,13 @@ Replicas restart one at a time. The primary of a database comes last, after a
 switchover. Unless you name them, services that have ended stay stopped.`,
 		Example:           "  homelabops restart shop web\n  homelabops restart pg-db",
 		Args:              argsBetween(1, math.MaxInt),
-		ValidArgsFunction: s.complete(math.MaxInt),
+		ValidArgsFunction: s.completeNames(math.MaxInt),
 	}
 	asJSON := jsonFlag(cmd)
 
 	cmd.RunE = s.withServer(func(ctx context.Context, on server, words []string) error {
 		// Secrets are masked because an error may quote the service's output, and may end up in the log of a CI job.
-		secrets := &mask.Mask{}
+		secrets := &mask.Mask{} // starts empty, and collects secrets through the context
 		result, err := on.taskRunner(cmd).Restart(secrets.In(ctx), words[0], words[1:])
 		for _, w := range result.Warnings {
 			cmd.PrintErrln(colourize(cmd.ErrOrStderr(), yellow, w.Title+":"), oneLine(secrets.Message(w.Text)))
@@ -56,7 +56,7 @@ switchover. Unless you name them, services that have ended stay stopped.`,
 	return cmd
 }
 
-func backupCommand(s *settings) *cobra.Command {
+func backupCommand(s *serverOptions) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup [NAME]",
 		Short: "Make a backup now, and print its ID",
@@ -64,12 +64,12 @@ func backupCommand(s *settings) *cobra.Command {
 a name, back up all that have the argument backup.`,
 		Example:           "  homelabops backup shop\n  homelabops backup --json",
 		Args:              argsBetween(0, 1),
-		ValidArgsFunction: s.complete(1),
+		ValidArgsFunction: s.completeNames(1),
 	}
 	asJSON := jsonFlag(cmd)
 
 	cmd.RunE = s.withServer(func(ctx context.Context, on server, words []string) error {
-		made, err := on.taskRunner(cmd).BackUp(ctx, cmp.Or(words...))
+		made, err := on.taskRunner(cmd).BackUp(ctx, cmp.Or(words...)) // without NAME, "" selects all workloads
 		if *asJSON {
 			return errors.Join(err, printJSON(cmd.OutOrStdout(), append([]task.Backup{}, made...)))
 		}
@@ -90,7 +90,7 @@ type member struct {
 
 func memberOf(p renderer.Peer) member { return member{p.Instance, p.Node} }
 
-func switchoverCommand(s *settings) *cobra.Command {
+func switchoverCommand(s *serverOptions) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "switchover NAME",
 		Short: "Move the primary of a database to another member",
@@ -98,7 +98,7 @@ func switchoverCommand(s *settings) *cobra.Command {
 that has caught up. No committed write is lost, but clients have to reconnect.`,
 		Example:           "  homelabops switchover pg-db\n  homelabops switchover pg-db --to node2",
 		Args:              argsBetween(1, 1),
-		ValidArgsFunction: s.complete(1),
+		ValidArgsFunction: s.completeNames(1),
 	}
 	to := cmd.Flags().String("to", "", "`NODE` or instance of the new primary (default: any standby that is ready)")
 	asJSON := jsonFlag(cmd)
