@@ -18,44 +18,46 @@ func (p *Process) checkIfDue(ctx context.Context, self backup.Agent) error {
 
 	// Allow 5% of slack. Runs vary in length, and a check that is a few minutes short of being due must not slip to the next day's run.
 	age := p.Clock.Now().Sub(last.Good)
-	recent := age >= 0 && age < config.Every-config.Every/20
-	if config.Every == 0 || (recent && last.Error == "") {
+	isRecent := age >= 0 && age < config.Every-config.Every/20
+	isDisabled := config.Every == 0
+	if isDisabled || (isRecent && last.Error == "") {
 		return nil
 	}
 
 	if last.Error != "" {
-		return p.check(ctx, self, last.Options...)
+		return p.checkRepository(ctx, self, last.Options...)
 	}
-	if config.Percent == 0 {
-		return p.check(ctx, self)
+	if config.Percent == 0 { // check only the repository's structure, and read no data
+		return p.checkRepository(ctx, self)
 	}
 
 	// Read the parts of the repository in rotation. Given a percentage, restic would choose packs at random, and might never read some of them.
 	parts := 100 / config.Percent
-	return p.check(ctx, self, "--read-data-subset", fmt.Sprintf("%d/%d", last.Checks%parts+1, parts))
+	nextPart := last.Checks%parts + 1 // last.Checks counts the checks that have passed
+	return p.checkRepository(ctx, self, "--read-data-subset", fmt.Sprintf("%d/%d", nextPart, parts))
 }
 
 // checkNow implements the command `backup check`, which reads all data in the repository.
 func (p *Process) checkNow(ctx context.Context) error {
-	p.wait = time.Minute
+	p.maxWait = time.Minute
 	self, _, err := p.readSelf(ctx)
 	if err != nil {
 		return err
 	}
 
-	if err := p.WithRepository(ctx, func() error { return p.check(ctx, self, "--read-data") }); err != nil {
+	if err := p.WithRepository(ctx, func() error { return p.checkRepository(ctx, self, "--read-data") }); err != nil {
 		return err
 	}
-	if err := p.failedCheck(ctx); err != nil {
+	if err := p.lastCheckError(ctx); err != nil {
 		return errors.Join(err, p.ping(ctx, err))
 	}
 	p.Log.Print("the repository has no damage")
 	return nil
 }
 
-// check runs `restic check` and stores its result. A check that finds damage is not an error here; use failedCheck for that. check returns an error
-// if it was canceled, if the repository was locked, or if the result could not be stored.
-func (p *Process) check(ctx context.Context, self backup.Agent, options ...string) error {
+// checkRepository runs `restic check` and stores its result. A check that finds damage is not an error here; use lastCheckError for that. It
+// returns an error if it was canceled, if the repository was locked, or if the result could not be stored.
+func (p *Process) checkRepository(ctx context.Context, self backup.Agent, options ...string) error {
 	s := self.Task(backup.Checking)
 	s.Began = p.Clock.Now().UTC()
 	s.Options = options
@@ -72,8 +74,8 @@ func (p *Process) check(ctx context.Context, self backup.Agent, options ...strin
 	return self.SetTask(ctx, backup.Checking, s)
 }
 
-// failedCheck reads the stored result of the last check, and returns an error if that check failed.
-func (p *Process) failedCheck(ctx context.Context) error {
+// lastCheckError reads the stored result of the last check, and returns an error if that check failed.
+func (p *Process) lastCheckError(ctx context.Context) error {
 	self, _, err := p.readSelf(context.WithoutCancel(ctx))
 	if err != nil {
 		return err

@@ -32,23 +32,24 @@ type folderState struct {
 	path                       string
 	presence                   presence
 	presentBytes, missingBytes int64    // total size of the files below the folder
-	wanted                     []string // the paths below the folder that must be downloaded
+	toDownload                 []string // the paths below the folder that must be downloaded
 }
 
 // comparison consumes the entries of a backup in depth-first order, each folder before its contents. All paths are relative to the target folder,
 // which is written as "/".
 type comparison struct {
-	backup.Gap
-	lookUp func(path string) (e Entry, exists bool) // looks up a path in the target
-	stack  []*folderState                           // the folders that enclose the current entry, outermost first
+	backup.Gap                                          // the totals so far
+	lookUp     func(path string) (e Entry, exists bool) // looks up a path in the target
+	stack      []*folderState                           // the folders that enclose the current entry, outermost first
 }
 
-func newComparison(look func(string) (Entry, bool)) *comparison {
-	return &comparison{lookUp: look, stack: []*folderState{{path: "/"}}}
+func newComparison(lookUp func(string) (Entry, bool)) *comparison {
+	return &comparison{lookUp: lookUp, stack: []*folderState{{path: "/"}}}
 }
 
 // add compares the next entry of the backup with the target.
 func (c *comparison) add(file string, saved Entry) {
+	// Finish the folders that the listing has left.
 	for len(c.stack) > 1 && c.innermost().path != path.Dir(file) {
 		c.popFolder()
 	}
@@ -60,7 +61,7 @@ func (c *comparison) add(file string, saved Entry) {
 		found = c.examine(file, saved)
 	}
 	if parent.presence == present && (found == absent || found == invalidName) {
-		parent.wanted = append(parent.wanted, file)
+		parent.toDownload = append(parent.toDownload, file)
 	}
 
 	if saved.Folder {
@@ -113,16 +114,17 @@ func (c *comparison) popFolder() {
 	parent := c.innermost()
 	parent.presentBytes += done.presentBytes
 	parent.missingBytes += done.missingBytes
-	parent.wanted = append(parent.wanted, done.downloads()...)
+	parent.toDownload = append(parent.toDownload, done.downloads()...)
 }
 
 // downloads returns the paths to download for the folder. If at least 90% of its data is missing, it returns the whole folder instead of the
 // individual paths, because restic matches every file against every pattern.
-func (b *folderState) downloads() []string {
-	if len(b.wanted) > 1 && b.missingBytes >= 9*b.presentBytes {
-		return []string{b.path}
+func (f *folderState) downloads() []string {
+	isMostlyMissing := f.missingBytes >= 9*f.presentBytes
+	if len(f.toDownload) > 1 && isMostlyMissing {
+		return []string{f.path}
 	}
-	return b.wanted
+	return f.toDownload
 }
 
 // finish ends the comparison, and returns the paths to download.

@@ -31,12 +31,13 @@ func (p *Process) WithRepository(ctx context.Context, do func() error) error {
 // an error.
 func (p *Process) acquireRepository(ctx context.Context) (release func(), err error) {
 	release = func() {}
-	if p.Settings.Folder() == "" {
+	if p.Settings.Folder() == "" { // a remote repository
 		return release, nil
 	}
 
 	err = p.whileLocked(ctx, mountLockFile, Exclusive, func() error {
-		if err := p.unlessUsed(ctx, p.selfHandle().MountRepository); err != nil {
+		// If another process is using the repository, it is already mounted.
+		if err := p.unlessRepositoryInUse(ctx, p.selfHandle().MountRepository); err != nil {
 			return fmt.Errorf("could not mount %s: %w", p.Settings.Folder(), err)
 		}
 		unlock, err := p.Machine.Lock(ctx, inUseLockFile, Shared)
@@ -67,13 +68,13 @@ func (p *Process) releaseRepository(ctx context.Context) {
 
 	ctx = context.WithoutCancel(ctx)
 	unmount := func(ctx context.Context) error { return p.selfHandle().UnmountFolders(ctx, backup.LocalFolder) }
-	if err := p.whileLocked(ctx, mountLockFile, Exclusive, func() error { return p.unlessUsed(ctx, unmount) }); err != nil {
+	if err := p.whileLocked(ctx, mountLockFile, Exclusive, func() error { return p.unlessRepositoryInUse(ctx, unmount) }); err != nil {
 		p.Log.Printf("could not unmount the repository: %s", err)
 	}
 }
 
-// unlessUsed calls do if no process is using the repository, and otherwise does nothing.
-func (p *Process) unlessUsed(ctx context.Context, do func(context.Context) error) error {
+// unlessRepositoryInUse calls do if no process is using the repository, and otherwise does nothing.
+func (p *Process) unlessRepositoryInUse(ctx context.Context, do func(context.Context) error) error {
 	if err := p.whileLocked(ctx, inUseLockFile, IfFree, func() error { return do(ctx) }); !errors.Is(err, ErrInUse) {
 		return err
 	}
@@ -87,9 +88,9 @@ func (p *Process) selfHandle() backup.Agent {
 	return a
 }
 
-// probe checks that the repository is available, and removes its stale locks. For a repository in a folder, it runs restic only if there are locks,
+// probeRepository checks that the repository is available, and removes its stale locks. For a repository in a folder, it runs restic only if there are locks,
 // because restic takes half a second to derive the key.
-func (p *Process) probe(ctx context.Context) error {
+func (p *Process) probeRepository(ctx context.Context) error {
 	if p.Settings.Folder() != "" {
 		if !p.Machine.Exists(path.Join(backup.LocalFolder, "config")) {
 			return fmt.Errorf("%w in %s. Mount its disk. For a new disk, run `incus exec --project %s %s -- backup restic init`",

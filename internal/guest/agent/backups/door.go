@@ -15,7 +15,8 @@ func maskOf(secrets backup.Secrets) *mask.Mask {
 	m := &mask.Mask{}
 	m.Secrets(secrets.Variables)
 	m.Secret("ping_url", secrets.PingURL)
-	m.Variable("repository", secrets.Settings.Repository, false)
+	const isPrivate = false // mask only the password in the repository's URL, not the whole URL
+	m.Variable("repository", secrets.Settings.Repository, isPrivate)
 	return m
 }
 

@@ -19,8 +19,8 @@ const (
 	noBaseline = "none"
 )
 
-// baseline returns the value of afterTag for an owner's next backup. all must be sorted newest first. origin identifies this server and project.
-func baseline(all []backup.Snapshot, owner, origin string, now time.Time) string {
+// nextBaseline returns the value of afterTag for an owner's next backup. all must be sorted newest first. origin identifies this server and project.
+func nextBaseline(all []backup.Snapshot, owner, origin string, now time.Time) string {
 	earlier := filter(all, func(s backup.Snapshot) bool { return s.Owner == owner && s.Complete && !s.Time.After(now) })
 	own := filter(earlier, func(s backup.Snapshot) bool { return s.Origin == origin })
 	if len(earlier) == 0 {
@@ -29,17 +29,19 @@ func baseline(all []backup.Snapshot, owner, origin string, now time.Time) string
 
 	// Prefer this server's own backups. A new server has none, and is compared with the server that it replaces.
 	last := slices.Concat(own, earlier)[0]
-	if fuller, lost := last.FullerIn(all); lost {
-		last = fuller
+
+	// A backup that has lost data can't be a baseline, so go back to the last backup before the loss.
+	if beforeLoss, lost := last.FullerIn(all); lost {
+		last = beforeLoss
 	}
 	return unixSeconds(last)
 }
 
 func unixSeconds(s backup.Snapshot) string { return strconv.FormatInt(s.Time.Unix(), 10) }
 
-// fullerThan returns the ID of the baseline of s if s is less than half its size, and otherwise "". Write-ahead logs don't count. The result is
-// stored in backup.Snapshot.Fuller. after is the value of the afterTag of s; if it is empty, the baseline is the previous complete backup.
-func fullerThan(s backup.Snapshot, after string, all []backup.Snapshot) string {
+// backupBeforeLoss returns the ID of the baseline of s if s is less than half its size, and otherwise "". A database's write-ahead logs
+// don't count toward the sizes. after is the value of the afterTag of s; if it is empty, the baseline is the previous complete backup.
+func backupBeforeLoss(s backup.Snapshot, after string, all []backup.Snapshot) string {
 	at := slices.IndexFunc(all, func(other backup.Snapshot) bool {
 		earlier := other.Owner == s.Owner && other.Complete && other.Time.Before(s.Time)
 		return earlier && (after == "" || after == unixSeconds(other))

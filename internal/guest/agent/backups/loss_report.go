@@ -18,38 +18,38 @@ import (
 // baselineTags returns the afterTag for the new backup, which names its baseline. If the user has accepted a loss, the backup has no baseline. If the
 // repository can't be listed, it returns no tag, because that failure must not prevent the backup.
 func (u *uploadJob) baselineTags(ctx context.Context) []string {
-	if u.acceptsLoss || u.acceptsFolders {
+	if u.acceptsLoss || u.acceptsFolders { // the flags -accept-loss and -accept-folders of `backup now`
 		return []string{afterTag + noBaseline}
 	}
-	all, err := u.list(ctx)
+	all, err := u.listBackups(ctx)
 	if err != nil {
 		return nil
 	}
-	return []string{afterTag + baseline(all, u.owner, u.Settings.Origin(), u.Clock.Now())}
+	return []string{afterTag + nextBaseline(all, u.owner, u.Settings.Origin(), u.Clock.Now())}
 }
 
 // recordLoss sets or clears backup.Status.Loss, depending on whether the new backup, whose ID is savedID, has lost most of its data.
 func (u *uploadJob) recordLoss(ctx context.Context, savedID string) {
-	all, err := u.list(ctx)
+	all, err := u.listBackups(ctx)
 	at := slices.IndexFunc(all, func(s backup.Snapshot) bool { return s.ID == savedID })
 	if err != nil || at < 0 {
 		return
 	}
 
 	u.status.Loss = ""
-	fuller, lost := all[at].FullerIn(all)
+	beforeLoss, lost := all[at].FullerIn(all)
 	if !lost {
 		return
 	}
 	u.status.Loss = fmt.Sprintf("backup %s has only %s, but backup %s (%s) has %s. If data is lost, restore it from there. "+
 		"If you have deleted or excluded it, run `incus exec --project %s %s -- backup now -accept-loss %s`",
-		savedID, humanize.IBytes(uint64(all[at].Size)), fuller.ID, backup.When(fuller.Time), humanize.IBytes(uint64(fuller.Size)),
+		savedID, humanize.IBytes(uint64(all[at].Size)), beforeLoss.ID, backup.When(beforeLoss.Time), humanize.IBytes(uint64(beforeLoss.Size)),
 		u.Settings.Project, u.Settings.Instance, u.owner)
 	u.Log.Printf("%s: %s", u.owner, u.status.Loss)
 }
 
-// losses returns the recorded backup.Status.Loss messages of all of the agent's owners as one error, or nil if there are none.
-func (p *Process) losses(ctx context.Context) error {
+// dataLossError returns the recorded backup.Status.Loss messages of all of the agent's owners as one error, or nil if there are none.
+func (p *Process) dataLossError(ctx context.Context) error {
 	self, project, err := p.readSelf(context.WithoutCancel(ctx))
 	if err != nil {
 		return err
@@ -57,8 +57,8 @@ func (p *Process) losses(ctx context.Context) error {
 	workloads := p.workloadsOf(self, project)
 	for _, owner := range slices.Sorted(maps.Keys(workloads)) {
 		loss := self.Statuses()[owner].Loss
-		if s := workloads[owner]; s.source != nil {
-			loss = s.last.Loss
+		if w := workloads[owner]; w.isCluster() { // the agent of another node may have taken the cluster's last backup
+			loss = w.lastStatus.Loss
 		}
 		if loss != "" {
 			err = errors.Join(err, fmt.Errorf("%s: %s", owner, loss))

@@ -31,9 +31,9 @@ func nightsWith(words string) (all []backup.Snapshot) {
 		s.Time = time.Date(2026, 1, n+1, 3, 30, 0, 0, time.UTC)
 		after, special := map[string]string{"a": noBaseline, "u": ""}[letter]
 		if !special {
-			after = baseline(all, s.Owner, origin, s.Time)
+			after = nextBaseline(all, s.Owner, origin, s.Time)
 		}
-		s.Fuller = fullerThan(s, after, all)
+		s.Fuller = backupBeforeLoss(s, after, all)
 		all = slices.Insert(all, 0, s)
 	}
 	return all
@@ -67,14 +67,14 @@ func TestWhichBackupTheNextOneIsComparedWith(t *testing.T) {
 	now := time.Date(2027, 3, 10, 12, 0, 0, 0, time.UTC)
 	for _, other := range []string{"03-05T03:30 wiki", "03-05T03:30 incomplete", "12-24T03:30", "03-05T03:30 elsewhere"} {
 		all, _ := history(t, []string{other, want})
-		if got := baseline(all, "shop", "here", now); got != unixSeconds(all[1]) {
+		if got := nextBaseline(all, "shop", "here", now); got != unixSeconds(all[1]) {
 			t.Errorf("%s is the baseline", other)
 		}
 
 		all[0].Size = 100
 		all[1].Size = 100
 		small := backup.Snapshot{Owner: "shop", Time: now, Size: 1}
-		if got := fullerThan(small, "", all); got != want && all[0].Origin == "here" {
+		if got := backupBeforeLoss(small, "", all); got != want && all[0].Origin == "here" {
 			t.Errorf("without a tag, %s is the fuller one", got)
 		}
 	}

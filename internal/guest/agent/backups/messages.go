@@ -63,11 +63,11 @@ const shownLines = 6
 // messages collects the error output of one restic process.
 type messages struct {
 	maxRetryDelay time.Duration   // give up once restic announces a longer delay than this
-	last          []string        // the last shownLines lines
+	lastLines     []string        // the last shownLines lines
 	cause         error           // the first of knownCauses that matched a line
-	unrestored    map[string]bool // the files that a restore failed on; true if the reason is damaged data
+	failedFiles   map[string]bool // the files that a restore failed on; true if the reason is damaged data
 	omitted       []omission      // the failures of a restore that concern only metadata
-	finished      bool            // a line matched finishedPattern
+	hasFinished   bool            // a line matched finishedPattern
 }
 
 // add processes one line of output. It returns an error if restic should be stopped.
@@ -77,7 +77,7 @@ func (m *messages) add(line string) error {
 		return nil
 	}
 
-	m.last = append(m.last[max(0, len(m.last)+1-shownLines):], line)
+	m.lastLines = append(m.lastLines[max(0, len(m.lastLines)+1-shownLines):], line)
 	for _, c := range knownCauses {
 		if m.cause == nil && c.message.MatchString(line) {
 			m.cause = c.err
@@ -89,7 +89,7 @@ func (m *messages) add(line string) error {
 	}
 	if found := retryPattern.FindStringSubmatch(line); found != nil {
 		if pause, _ := time.ParseDuration(found[1]); pause > m.maxRetryDelay {
-			m.last = []string{line}
+			m.lastLines = []string{line}
 			return errUnreachable
 		}
 	}
@@ -110,29 +110,29 @@ func (m *messages) decode(line string) string {
 		line = cmp.Or(event.Message, event.Error.Message, line)
 	}
 
-	if o, is := parseOmission(event.Item, line); is && event.Item != "" {
+	if o, isMetadataOnly := parseOmission(event.Item, line); isMetadataOnly && event.Item != "" {
 		m.omitted = append(m.omitted, o)
 		return "" // rejected metadata doesn't explain a failure
 	}
-	if event.Item != "" {
-		m.unrestored[event.Item] = m.unrestored[event.Item] || damagePattern.MatchString(line)
+	if event.Item != "" { // the error is about one file of a restore
+		m.failedFiles[event.Item] = m.failedFiles[event.Item] || damagePattern.MatchString(line)
 		return event.Item + ": " + line
 	}
-	m.finished = m.finished || finishedPattern.MatchString(line)
+	m.hasFinished = m.hasFinished || finishedPattern.MatchString(line)
 	return strings.TrimSpace(line)
 }
 
 // restoredAllPossible reports whether a restore attempted every file, and failed only on damaged files and on metadata.
 func (m *messages) restoredAllPossible() bool {
-	failures := len(m.unrestored) + len(m.omitted)
-	return m.finished && failures > 0 && len(m.damagedFiles()) == len(m.unrestored)
+	failures := len(m.failedFiles) + len(m.omitted)
+	return m.hasFinished && failures > 0 && len(m.damagedFiles()) == len(m.failedFiles)
 }
 
 // damagedFiles returns the files that a restore failed on. It returns nil if the restore ended early, or if any of the files failed for another
 // reason than damaged data.
 func (m *messages) damagedFiles() (files []string) {
-	for file, isDamaged := range m.unrestored {
-		if !isDamaged || !m.finished {
+	for file, isDamaged := range m.failedFiles {
+		if !isDamaged || !m.hasFinished {
 			return nil
 		}
 		files = append(files, file)

@@ -9,7 +9,7 @@ import (
 )
 
 func hear(lines ...string) *messages {
-	m := &messages{maxRetryDelay: time.Hour, unrestored: map[string]bool{}}
+	m := &messages{maxRetryDelay: time.Hour, failedFiles: map[string]bool{}}
 	for _, line := range lines {
 		_ = m.add(line) // no line here is a reason to give up
 	}

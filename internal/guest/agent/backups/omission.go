@@ -27,7 +27,7 @@ var (
 	// block.
 	refusedAttribute = regexp.MustCompile(`(?s)^xattr\.L?(?:Set|Remove) .* ([a-z0-9]+\.[^/]*)(?:` + permanentErrorSuffix + `|: no space left on device$)`)
 
-	// refusedMetadata is keyed by the value for omission.what.
+	// refusedMetadata is keyed by the value for omission.description.
 	refusedMetadata = map[string]*regexp.Regexp{
 		"the device or pipe itself": regexp.MustCompile(`(?s)^mknod .*` + permanentErrorSuffix),
 		"its owner":                 regexp.MustCompile(`(?s)^lchown .*` + permanentErrorSuffix),

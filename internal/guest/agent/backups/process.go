@@ -57,15 +57,15 @@ type Process struct {
 	mask         *mask.Mask
 	restoreStore *restore.Store
 	leases       *lease.Leases
-	wait         time.Duration // how long to wait for a lock, or for a repository that returns errors
-	manual       bool          // the command is `backup now`, rather than a scheduled run
+	maxWait      time.Duration // how long to wait for a lock, or for a repository that returns errors; depends on the command
+	isManual     bool          // the command is `backup now`, rather than a scheduled run
 
 	acceptsFolders bool            // the flag -accept-folders; see usage
 	acceptsLoss    bool            // the flag -accept-loss
-	sharedPools    map[string]bool // whether each pool is shared by all nodes; set by readSelf, and only on an Incus cluster
+	isPoolShared   map[string]bool // whether each pool is shared by all nodes; set by readSelf, and only on an Incus cluster
 
-	// delegated holds the owners that the last run left to the agent of another node, each with that agent. See standby.go.
-	delegated map[string]backup.Agent
+	// delegatedTo maps each database cluster that the last run left to the agent of another node to that agent. See standby.go.
+	delegatedTo map[string]backup.Agent
 }
 
 // New returns a Process for the given settings and secrets. The secrets are masked in everything that the Process logs.
@@ -76,13 +76,14 @@ func New(secrets backup.Secrets, env Env) *Process {
 	env.Log = log.New(maskedLog{m, env.Log}, "", 0)
 
 	return &Process{
-		Secrets: secrets, Env: env, wait: shortWait, mask: m,
+		Secrets: secrets, Env: env, maxWait: shortWait, mask: m,
 		restoreStore: &restore.Store{
 			Incus:     env.Incus,
 			Reader:    inventory.Reader{Incus: env.Incus, Clock: env.Clock},
 			Instances: &instance.Client{Incus: env.Incus, Clock: env.Clock, Log: silent},
 			Volumes:   volume.StoreOf(volume.Env{Incus: env.Incus, Clock: env.Clock, Log: silent}, s.Project, inventory.App{}),
 		},
+		// With Awaited, an apply waits for the agent's locks instead of failing, because a backup holds them only for a moment.
 		leases: &lease.Leases{
 			Profiles: lease.ProfilesOf(env.Incus), CreateProject: env.Incus.CreateProject, Project: s.LockProject, Holder: s.Instance, Awaited: true,
 		},
@@ -99,7 +100,7 @@ func (p *Process) Command(ctx context.Context, args []string, output io.Writer) 
 	switch name, arguments := args[0], args[1:]; {
 	case name == "now":
 		return p.backUpNow(ctx, arguments)
-	case name == "ready":
+	case name == "ready": // the health check of the agent's own instance
 		if !p.Machine.Exists(readyFile) {
 			return errors.New("the agent has not opened the repository yet")
 		}
@@ -108,9 +109,9 @@ func (p *Process) Command(ctx context.Context, args []string, output io.Writer) 
 		return p.withRunLock(ctx, func() error { return nil })
 	case name == "check" && len(arguments) == 0:
 		return p.runAfterCleanup(ctx, func() error { return p.checkNow(ctx) })
-	case name == "list":
+	case name == "list": // list [ID...]
 		return p.WithRepository(ctx, func() error {
-			all, err := p.list(ctx, arguments...)
+			all, err := p.listBackups(ctx, arguments...)
 			return errors.Join(err, json.NewEncoder(output).Encode(all))
 		})
 	case name == "manifest" && len(arguments) == 2: // manifest ID OWNER
@@ -122,8 +123,8 @@ func (p *Process) Command(ctx context.Context, args []string, output io.Writer) 
 			return err
 		})
 	case name == "fill" && len(arguments) > 3: // fill ID OWNER TARGET FOLDER...
-		return p.fill(ctx, arguments[0], arguments[1], arguments[2], arguments[3:], output)
-	case len(arguments) == 1 && slices.Contains([]string{"vacant", "compare", "fetch", "publish"}, name):
+		return p.fillVolumes(ctx, arguments[0], arguments[1], arguments[2], arguments[3:], output)
+	case len(arguments) == 1 && slices.Contains([]string{"vacant", "compare", "fetch", "publish"}, name): // the steps of restoring a folder
 		return p.transfer(ctx, name, arguments[0], output)
 	}
 	return errors.New(usage)
@@ -141,37 +142,38 @@ func ExitStatus(err error) int {
 func (p *Process) backUpNow(ctx context.Context, arguments []string) error {
 	flags := flag.NewFlagSet("backup now", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
-	flags.DurationVar(&p.wait, "wait", time.Minute, "")
+	flags.DurationVar(&p.maxWait, "wait", time.Minute, "")
 	flags.BoolVar(&p.acceptsFolders, "accept-folders", false, "")
 	flags.BoolVar(&p.acceptsLoss, "accept-loss", false, "")
 	if err := flags.Parse(arguments); err != nil {
 		return fmt.Errorf("%w\n%s", err, usage)
 	}
 
-	p.manual = true
-	err := p.runAfterCleanup(ctx, func() error { return p.run(ctx, flags.Args(), time.Time{}) })
-	return errors.Join(err, p.forward(ctx, arguments[:len(arguments)-flags.NArg()]))
+	p.isManual = true
+	err := p.runAfterCleanup(ctx, func() error { return p.runBackups(ctx, flags.Args(), noNextRun) })
+	options := arguments[:len(arguments)-flags.NArg()] // the flags, without the names of the owners
+	return errors.Join(err, p.forwardDelegated(ctx, options))
 }
 
 // readSelf reads all instances of the project from Incus, and returns the agent's own instance along with them. It also refreshes what p knows about
 // the storage pools.
 func (p *Process) readSelf(ctx context.Context) (backup.Agent, inventory.Project, error) {
 	project, err := inventory.ReadProject(ctx, p.Incus, inventory.NoStates)
-	own := project.Where(func(raw incus.Instance) bool { return raw.Name == p.Settings.Instance })
-	if len(own) == 0 {
+	matches := project.Where(func(raw incus.Instance) bool { return raw.Name == p.Settings.Instance })
+	if len(matches) == 0 {
 		return backup.Agent{}, project, errors.Join(fmt.Errorf("the agent can't read its instance %s from Incus", p.Settings.Instance), err)
 	}
 
 	p.restoreStore.Volumes.KnownPools = project.Pools()
-	self := backup.Agent{Instance: own[0], Settings: p.Settings, Points: p.restoreStore}
-	if self.Node() == "" {
+	self := backup.Agent{Instance: matches[0], Settings: p.Settings, Points: p.restoreStore}
+	if self.Node() == "" { // a standalone server
 		return self, project, nil
 	}
 
 	pools, err := fleet.Pools(ctx, p.Incus, project.Pools()...)
-	p.sharedPools = map[string]bool{}
+	p.isPoolShared = map[string]bool{}
 	for _, pool := range pools {
-		p.sharedPools[pool.Name] = pool.Reach == fleet.EveryNode
+		p.isPoolShared[pool.Name] = pool.Reach == fleet.EveryNode
 	}
 	return self, project, err
 }

@@ -24,7 +24,7 @@ func (p *Process) open(ctx context.Context) error {
 		return err
 	}
 
-	if p.MustExist && p.Settings.Folder() != "" {
+	if p.MustExist && p.Settings.Folder() != "" { // the repository is in a folder of the server, whose disk may not be mounted
 		return errNoDisk
 	}
 	if p.MustExist {
@@ -42,8 +42,8 @@ func (p *Process) open(ctx context.Context) error {
 	return err
 }
 
-// list returns the backups with the given IDs, or all backups if no ID is given, newest first.
-func (p *Process) list(ctx context.Context, ids ...string) ([]backup.Snapshot, error) {
+// listBackups returns the backups with the given IDs, or all backups if no ID is given, newest first.
+func (p *Process) listBackups(ctx context.Context, ids ...string) ([]backup.Snapshot, error) {
 	text, err := p.restic(ctx, append([]string{"snapshots", "--json", "--no-lock"}, ids...)...)
 	if err != nil {
 		return nil, err
@@ -79,14 +79,14 @@ func (p *Process) prune(ctx context.Context, owners []string, options ...string)
 
 // forget runs `restic forget` for the expired backups of the given owners, and returns their number.
 func (p *Process) forget(ctx context.Context, self backup.Agent, owners []string) (int, error) {
-	all, err := p.list(ctx)
+	all, err := p.listBackups(ctx)
 	if err != nil {
 		return 0, err
 	}
 
 	var ids []string
 	for _, owner := range owners {
-		r := retention{keep: p.Settings.Keep, owner: owner, origin: p.Settings.Origin(), failed: self.Statuses()[owner].Failed}
+		r := retention{keep: p.Settings.Keep, owner: owner, origin: p.Settings.Origin(), failedIDs: self.Statuses()[owner].Failed}
 		ids = append(ids, r.expiredIDs(all, p.Clock.Now())...)
 	}
 	for batch := range slices.Chunk(ids, idsPerCommand) {

@@ -39,11 +39,12 @@ func exitedWith(err error, code int) bool {
 }
 
 // restic runs a restic command and returns its standard output, even if the command fails. If the repository is locked, it removes stale locks and
-// retries for up to p.wait.
+// retries for up to p.maxWait.
 func (p *Process) restic(ctx context.Context, arguments ...string) ([]byte, error) {
-	for end := p.Clock.Now().Add(p.wait); ; {
+	for end := p.Clock.Now().Add(p.maxWait); ; {
 		output, err := p.resticOnce(ctx, nil, arguments...)
-		if !exitedWith(err, Locked) || p.Clock.Now().After(end) || p.Clock.Sleep(ctx, min(p.wait/4, 30*time.Second)) != nil {
+		retryDelay := min(p.maxWait/4, 30*time.Second)
+		if !exitedWith(err, Locked) || p.Clock.Now().After(end) || p.Clock.Sleep(ctx, retryDelay) != nil {
 			return output, err
 		}
 		if _, err := p.resticOnce(ctx, nil, "unlock"); err != nil {
@@ -60,7 +61,7 @@ type resticError struct {
 }
 
 func (e *resticError) Error() string {
-	return fmt.Sprintf("restic %s: %s\n%s", e.command, e.cause, strings.Join(e.last, "\n"))
+	return fmt.Sprintf("restic %s: %s\n%s", e.command, e.cause, strings.Join(e.lastLines, "\n"))
 }
 
 func (e *resticError) Unwrap() error { return e.cause }
@@ -70,11 +71,14 @@ func (p *Process) resticOnce(ctx context.Context, stdout io.Writer, arguments ..
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 
-	errorOutput := &messages{maxRetryDelay: p.wait / 2, unrestored: map[string]bool{}}
+	// restic doubles its delay between retries, so once a delay exceeds half of p.maxWait, the delays add up to about p.maxWait.
+	errorOutput := &messages{maxRetryDelay: p.maxWait / 2, failedFiles: map[string]bool{}}
+	// There is no overall timeout, because a first upload may take days. Only a restic that makes no progress is stopped.
+	stallTimeout := min(15*max(p.maxWait, time.Second), 30*time.Minute)
 	output, err := p.Machine.Restic(ctx, Call{
 		Arguments: slices.Concat(arguments, p.globalOptions()),
 		Output:    stdout,
-		Stall:     min(15*max(p.wait, time.Second), 30*time.Minute), // there is no overall timeout, because a first upload may take days
+		Stall:     stallTimeout,
 		Hear: func(line string) {
 			if ctx.Err() != nil {
 				return
@@ -91,6 +95,7 @@ func (p *Process) resticOnce(ctx context.Context, stdout io.Writer, arguments ..
 		return output, nil
 	}
 
+	// These two errors don't say what went wrong, so prefer a cause that was recognized in the error output.
 	if errors.Is(err, errUnreachable) || exitedWith(err, 1) {
 		err = cmp.Or(errorOutput.cause, err)
 	}

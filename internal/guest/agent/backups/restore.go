@@ -20,17 +20,17 @@ import (
 // restoreJob holds the state of one command that restores from a backup.
 type restoreJob struct {
 	*Process
-	id, owner string     // the backup's ID, and the name of its stack or App
-	damaged   []string   // paths in the backup whose data is damaged
-	omitted   []omission // metadata that could not be restored
+	id, owner    string     // the backup's ID, and the name of its stack or App
+	damagedPaths []string   // paths in the backup whose data is damaged
+	omitted      []omission // metadata that could not be restored
 }
 
 // withRestoreJob calls do with the repository available and pruning locked out. Afterwards it prints the metadata that could not be restored, and
 // returns a backup.DamageError if any files were damaged. Restores into the same target run one at a time.
 func (p *Process) withRestoreJob(ctx context.Context, id, owner, target string, output io.Writer, do func(*restoreJob) error) error {
 	r := &restoreJob{Process: p, id: id, owner: owner}
-	p.wait = longWait
-	statePath := path.Join(stateFolder, target)
+	p.maxWait = longWait
+	statePath := path.Join(stateFolder, target) // the prefix for the target's lock file and lists
 	return p.whileLocked(ctx, statePath+".lock", Exclusive, func() error {
 		return p.whileLocked(ctx, pruneLockFile, Shared, func() error {
 			return p.WithRepository(ctx, func() error {
@@ -83,7 +83,7 @@ func (r *restoreJob) runPass(ctx context.Context, arguments []string) ([]omissio
 	if !errors.As(err, &failed) || !failed.restoredAllPossible() {
 		return nil, err
 	}
-	r.damaged = append(r.damaged, failed.damagedFiles()...)
+	r.damagedPaths = append(r.damagedPaths, failed.damagedFiles()...)
 	r.omitted = append(r.omitted, failed.omitted...)
 	return failed.omitted, nil
 }
@@ -107,7 +107,7 @@ func (r *restoreJob) reportOmissions(output io.Writer, file string) error {
 
 // reportDamage returns a backup.DamageError if any files were damaged, and writes their full list to file.
 func (r *restoreJob) reportDamage(ctx context.Context, file string) error {
-	if len(r.damaged) == 0 {
+	if len(r.damagedPaths) == 0 {
 		return nil
 	}
 
@@ -115,7 +115,7 @@ func (r *restoreJob) reportDamage(ctx context.Context, file string) error {
 	if _, err := r.restic(ctx, "cat", "config", "--no-lock"); err != nil {
 		return err
 	}
-	text, err := r.saveAndSummarize(r.damaged, file)
+	text, err := r.saveAndSummarize(r.damagedPaths, file)
 	if err != nil {
 		return err
 	}
@@ -141,8 +141,8 @@ func (r *restoreJob) saveAndSummarize(lines []string, file string) (string, erro
 	return text.String(), nil
 }
 
-// fill restores the given folders of a backup into volumes. The provider has mounted each volume below target, under the name of its folder.
-func (p *Process) fill(ctx context.Context, id, owner, target string, folders []string, output io.Writer) error {
+// fillVolumes restores the given folders of a backup into volumes. The provider has mounted each volume below target, under the name of its folder.
+func (p *Process) fillVolumes(ctx context.Context, id, owner, target string, folders []string, output io.Writer) error {
 	return p.withRestoreJob(ctx, id, owner, target, output, func(r *restoreJob) error {
 		var patterns []string
 		for _, folder := range folders {

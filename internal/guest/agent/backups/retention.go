@@ -17,8 +17,8 @@ const minAge = 48 * time.Hour
 // retention decides which backups of one owner (a stack or an App) to delete.
 type retention struct {
 	keep          map[string]int // how many backups to keep for each unit, such as "daily"
-	owner, origin string         // only backups with this owner and this backup.Settings.Origin are deleted
-	failed        []string       // IDs of the snapshots that restic saved during failed backups
+	owner, origin string         // only backups of this owner and from this origin (a hash of the server and the project) are deleted
+	failedIDs     []string       // IDs of the snapshots that restic saved during failed backups
 }
 
 // expiredIDs returns the IDs of the backups to delete. all must be sorted newest first.
@@ -29,7 +29,7 @@ func (r retention) expiredIDs(all []backup.Snapshot, now time.Time) (ids []strin
 
 	// Only complete backups count toward the policy. A backup that a wrong clock has dated in the future doesn't count either, because it would
 	// occupy a slot for years.
-	failed := func(s backup.Snapshot) bool { return s.Failed || slices.Contains(r.failed, s.ID) }
+	failed := func(s backup.Snapshot) bool { return s.Failed || slices.Contains(r.failedIDs, s.ID) }
 	own := filter(all, func(s backup.Snapshot) bool { return s.Owner == r.owner && s.Origin == r.origin })
 	counted := filter(own, func(s backup.Snapshot) bool { return s.Complete && !failed(s) && !s.Time.After(now) })
 
@@ -40,8 +40,8 @@ func (r retention) expiredIDs(all []backup.Snapshot, now time.Time) (ids []strin
 
 	// If the newest backup has lost most of its data, also keep the last backup from before the loss.
 	if len(counted) > 0 {
-		if fuller, lost := counted[0].FullerIn(all); lost {
-			kept = append(kept, fuller.Time)
+		if beforeLoss, lost := counted[0].FullerIn(all); lost {
+			kept = append(kept, beforeLoss.Time)
 		}
 	}
 
@@ -52,7 +52,7 @@ func (r retention) expiredIDs(all []backup.Snapshot, now time.Time) (ids []strin
 			if len(counted) > 0 && counted[0].Time.After(s.Time) { // without a newer good backup, the failed one has the newest data
 				ids = append(ids, s.ID)
 			}
-		case s.Complete && !slices.ContainsFunc(kept, s.Time.Equal):
+		case s.Complete && !slices.ContainsFunc(kept, s.Time.Equal): // the policy doesn't keep it
 			ids = append(ids, s.ID)
 		}
 	}
@@ -71,8 +71,8 @@ func (r retention) retainedTimes(newestFirst []backup.Snapshot) (kept []time.Tim
 
 	for unit, count := range r.keep {
 		for n, at := range times {
-			newest := n == 0 || period(unit, at) != period(unit, times[n-1])
-			if count > 0 && (newest || n == len(times)-1) {
+			isNewestOfPeriod := n == 0 || period(unit, at) != period(unit, times[n-1])
+			if count > 0 && (isNewestOfPeriod || n == len(times)-1) {
 				kept = append(kept, at)
 				count--
 			}

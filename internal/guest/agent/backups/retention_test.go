@@ -83,7 +83,7 @@ func TestWhichBackupsAreForgotten(t *testing.T) {
 			t.Parallel()
 			want := slices.DeleteFunc(strings.Split(c.end, ", "), func(text string) bool { return text == "" })
 			all, failed := history(t, append(strings.Split(c.stay, ", "), want...))
-			got := retention{keep: c.keep, owner: "shop", origin: "here", failed: failed}.expiredIDs(all, now)
+			got := retention{keep: c.keep, owner: "shop", origin: "here", failedIDs: failed}.expiredIDs(all, now)
 			if !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))) {
 				t.Errorf("forgets %q, want %q", got, want)
 			}

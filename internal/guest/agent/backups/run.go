@@ -20,24 +20,34 @@ import (
 // This file implements a run: it finds the owners (stacks and Apps) that this agent is responsible for, backs up each of them, checks and prunes the
 // repository, and reports the outcome to ping_url.
 
-// workload describes what one backup contains: either a stack, or an App together with the upstream Apps that are restored with it.
+// workload describes what one backup contains: either a stack, or an App together with its upstream Apps, whose data is restored with it,
+// such as its database.
 type workload struct {
-	app.Scope
-	owner    string           // name of the stack or App
-	apps     []string         // the App and its upstream Apps; empty for a stack
-	location string           // the node whose agent is responsible for the backup
-	maxPause time.Duration    // how long the instances may be frozen
-	services []incus.Instance // the instances of a stack
+	app.Scope                  // the server folders to include, and the files to exclude
+	owner     string           // name of the stack or App
+	apps      []string         // the App and its upstream Apps; empty for a stack
+	agentNode string           // the node whose agent is responsible for the backup
+	maxPause  time.Duration    // how long the instances may be frozen
+	services  []incus.Instance // the instances of a stack
 
-	// These fields are set only for a database cluster; see source.go.
-	source *app.Source
-	last   backup.Status // the latest status, from the agent of any node
+	// These fields are set only for a database cluster, whose backup is taken from one member, the source.
+	sourceSpec *app.Source   // how to recognize a member that can be the source, and which volume has its data
+	lastStatus backup.Status // the latest status, from the agent of any node
 }
 
-// owns reports whether a volume belongs to the owner itself, rather than to an upstream App. Scope applies only to the owner's own volumes.
-func (s workload) owns(v volume.Identity) bool { return len(s.apps) == 0 || v.Holder() == s.owner }
+// isCluster reports whether the workload is a database cluster, such as PostgreSQL or etcd.
+func (w workload) isCluster() bool { return w.sourceSpec != nil }
 
-// workloadsOf returns the workloads that the agent self has to back up, keyed by owner. It finds them by the backup tags of the instances.
+// noNextRun tells runBackups that the run doesn't have to end before another one starts.
+var noNextRun time.Time
+
+// ownsVolume reports whether a volume belongs to the owner itself, rather than to an upstream App. Scope applies only to the owner's own volumes.
+func (w workload) ownsVolume(v volume.Identity) bool {
+	return len(w.apps) == 0 || v.Holder() == w.owner
+}
+
+// workloadsOf returns the workloads that the agent self has to back up, keyed by owner. It finds them by the backup tag of each instance, a
+// configuration key that names the homelabops_backup resources that the instance uses.
 func (p *Process) workloadsOf(self backup.Agent, project inventory.Project) map[string]workload {
 	all := map[string]workload{}
 	for _, raw := range project.Instances {
@@ -47,7 +57,7 @@ func (p *Process) workloadsOf(self backup.Agent, project inventory.Project) map[
 		}
 
 		// During an update, the members of a cluster may have different tags. If any tag has a Source, the App is treated as a cluster.
-		if all[raw.Config[app.KeyApp]].source != nil && w.owner == "" {
+		if all[raw.Config[app.KeyApp]].isCluster() && w.owner == "" {
 			continue
 		}
 		if tag.Source != nil {
@@ -62,32 +72,34 @@ func (p *Process) workloadsOf(self backup.Agent, project inventory.Project) map[
 			w.apps = append([]string{w.owner}, app.Restores(raw.Config)...)
 		}
 
-		// The agent on the node with the data is responsible. If there is no such node, max picks one on which all agents agree.
+		// The agent on the node with the data is responsible. Without data, it is the alphabetically last node with an instance, so all agents agree.
 		for _, name := range w.apps {
-			w.location = cmp.Or(w.location, p.dataNode(project.OfApp(name), w.Scope))
+			w.agentNode = cmp.Or(w.agentNode, p.dataNode(project.OfApp(name), w.Scope))
 		}
-		w.location = cmp.Or(w.location, p.dataNode(project.OfOwner(app.OwnerOf(raw.Config)), w.Scope), max(all[w.owner].location, raw.Location))
+		w.agentNode = cmp.Or(w.agentNode, p.dataNode(project.OfOwner(app.OwnerOf(raw.Config)), w.Scope), max(all[w.owner].agentNode, raw.Location))
 		all[w.owner] = w
 	}
 
-	maps.DeleteFunc(all, func(_ string, w workload) bool { return w.location != self.Location })
+	maps.DeleteFunc(all, func(_ string, w workload) bool { return w.agentNode != self.Location })
 	return all
 }
 
 // dataNode returns the node that holds the data of the given instances, or "" if they have no data. It prefers a node with local volumes, then a node
-// with host folders that are part of the backup, then a node that mounts volumes from a shared pool.
+// with host folders that are part of the backup, then a node that mounts volumes from a shared pool. Among equal nodes, it takes the
+// alphabetically last.
 func (p *Process) dataNode(instances []incus.Instance, scope app.Scope) string {
 	var withLocal, withFolders, withShared string
 	for _, raw := range instances {
 		for _, m := range inventory.MountsOf(raw.Devices) {
-			if p.sharedPools[m.Pool] {
+			if p.isPoolShared[m.Pool] {
 				withShared = max(withShared, raw.Location)
 			} else {
 				withLocal = max(withLocal, raw.Location)
 			}
 		}
 		for _, device := range raw.Devices {
-			if app.IsHostPath(device) && device[app.KeyShared] == "" && scope.FolderOf(device["source"]) != "" {
+			isNodeLocalFolder := app.IsHostPath(device) && device[app.KeyShared] == "" // KeyShared marks a path that is the same on all nodes
+			if isNodeLocalFolder && scope.FolderOf(device["source"]) != "" {
 				withFolders = max(withFolders, raw.Location)
 			}
 		}
@@ -95,10 +107,10 @@ func (p *Process) dataNode(instances []incus.Instance, scope app.Scope) string {
 	return cmp.Or(withLocal, withFolders, withShared)
 }
 
-// run backs up the owners named in only, or all owners if only is empty, and reports the outcome. next is the time of the following scheduled run, or
+// runBackups backs up the owners named in only, or all owners if only is empty, and reports the outcome. next is the time of the following scheduled run, or
 // zero. It is an error if this run lasts beyond next.
-func (p *Process) run(ctx context.Context, only []string, next time.Time) error {
-	p.delegated = map[string]backup.Agent{}
+func (p *Process) runBackups(ctx context.Context, only []string, next time.Time) error {
+	p.delegatedTo = map[string]backup.Agent{}
 	self, project, err := p.readSelf(ctx)
 	if err != nil {
 		return errors.Join(err, p.ping(ctx, err))
@@ -120,6 +132,7 @@ func (p *Process) run(ctx context.Context, only []string, next time.Time) error 
 		return self.SetStatus(ctx, backup.WholeRun, backup.Status{Began: p.Clock.Now().UTC()})
 	}
 
+	// The status of the run as a whole is stored like an owner's, under the name backup.WholeRun.
 	runStatus, err := p.recordStart(ctx, self, workload{owner: backup.WholeRun})
 	if err != nil {
 		return errors.Join(err, p.ping(ctx, err))
@@ -130,10 +143,12 @@ func (p *Process) run(ctx context.Context, only []string, next time.Time) error 
 			retry.Seconds(p.Clock.Now().Sub(runStatus.Began)), backup.When(next)))
 	}
 
-	// A scheduled run for a single owner has taken over from another agent, and so completes the scheduled run.
-	isFullRun := len(only) == 0 || !p.manual
-	hasBackedUp := slices.ContainsFunc(slices.Collect(maps.Keys(workloads)), func(name string) bool { return p.delegated[name].Name == "" })
-	runErr = errors.Join(runErr, p.report(ctx, errors.Join(ownerErr, runErr), isFullRun && hasBackedUp))
+	// A scheduled run names an owner only if this agent takes over a database cluster that it had left to another agent. That finishes the earlier
+	// run, so it counts as a full run too.
+	isFullRun := len(only) == 0 || !p.isManual
+	isNotDelegated := func(name string) bool { return p.delegatedTo[name].Name == "" }
+	hasBackedUp := slices.ContainsFunc(slices.Collect(maps.Keys(workloads)), isNotDelegated)
+	runErr = errors.Join(runErr, p.reportRun(ctx, errors.Join(ownerErr, runErr), isFullRun && hasBackedUp))
 	if err := errors.Join(ownerErr, runErr, p.recordEnd(ctx, self, backup.WholeRun, runStatus, runErr)); err != nil {
 		return err
 	}
@@ -146,7 +161,7 @@ func (p *Process) backUpAndPrune(ctx context.Context, self backup.Agent, workloa
 	release, repositoryErr := p.acquireRepository(ctx)
 	defer release()
 	if repositoryErr == nil {
-		repositoryErr = p.probe(ctx)
+		repositoryErr = p.probeRepository(ctx)
 	}
 	if repositoryErr != nil { // don't freeze any instance if the repository is unreachable; only record the failure
 		_, ownerErr = p.backUpAll(ctx, self, workloads, offlineError{repositoryErr})
@@ -168,20 +183,20 @@ func (p *Process) backUpAndPrune(ctx context.Context, self backup.Agent, workloa
 		succeeded, ownerErr = p.backUpAll(ctx, self, workloads, nil)
 	}
 
-	if !p.manual && len(succeeded) > 0 {
+	if !p.isManual && len(succeeded) > 0 {
 		runErr = p.checkIfDue(ctx, self)
 	}
 	_, err := p.prune(ctx, succeeded)
 	return ownerErr, errors.Join(runErr, err)
 }
 
-// report sends the outcome of a run to ping_url. Failures are always sent, including an earlier failed repository check or unresolved data loss.
+// reportRun sends the outcome of a run to ping_url. Failures are always sent, including an earlier failed repository check or unresolved data loss.
 // Success is sent only after a full run, and only if the agents on the other nodes have no problem either.
-func (p *Process) report(ctx context.Context, outcome error, isFullRun bool) error {
+func (p *Process) reportRun(ctx context.Context, outcome error, isFullRun bool) error {
 	if p.PingURL == "" {
 		return nil
 	}
-	outcome = errors.Join(outcome, p.failedCheck(ctx), p.losses(ctx))
+	outcome = errors.Join(outcome, p.lastCheckError(ctx), p.dataLossError(ctx))
 	if outcome == nil && (!isFullRun || !p.allAgentsHealthy(ctx)) {
 		return nil
 	}
@@ -200,7 +215,7 @@ func (p *Process) allAgentsHealthy(ctx context.Context) bool {
 			if agents.Statuses()[owner].Error != "" {
 				return false
 			}
-			if other.Name == self.Name {
+			if other.Name == self.Name { // the outcome of this agent's own run is already known
 				continue
 			}
 			if len(agents.Warnings(owner, p.Clock.Now())) > 0 || other.Statuses()[backup.WholeRun].Error != "" {
@@ -245,8 +260,8 @@ func (p *Process) backUpAll(ctx context.Context, self backup.Agent, workloads ma
 // recordStart stores a status that says that the backup of a workload is running. The previous error stays in the status until recordEnd.
 func (p *Process) recordStart(ctx context.Context, self backup.Agent, w workload) (backup.Status, error) {
 	s := self.Statuses()[w.owner]
-	if w.source != nil { // the agent of another node may have taken the cluster's last backup
-		s = w.last
+	if w.isCluster() { // the agent of another node may have taken the cluster's last backup
+		s = w.lastStatus
 	}
 	s.Apps = w.apps
 	s.Began = p.Clock.Now().UTC()

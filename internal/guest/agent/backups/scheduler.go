@@ -28,87 +28,88 @@ func (e offlineError) Unwrap() error { return e.error }
 // or the repository was offline.
 type scheduler struct {
 	*Process
-	times      cron.Schedule
-	next       time.Time     // when the next run starts; zero until resume has read the stored state
-	planned    time.Time     // the scheduled time that the current run is for, which is earlier than next when catching up
-	standby    standby       // the database clusters that the last run left to other agents
-	missed     bool          // the next run catches up on a missed run
-	nextProbe  time.Time     // when to probe the offline repository again; zero if it is not offline
-	probeDelay time.Duration // the current delay between probes
+	cronSchedule cron.Schedule
+	nextRun      time.Time     // when the next run starts; zero until resume has read the stored state
+	scheduledFor time.Time     // the scheduled time that the current run is for, which is earlier than nextRun when catching up
+	standby      standby       // the database clusters that the last run left to other agents
+	isCatchUp    bool          // the next run catches up on a missed run
+	nextProbe    time.Time     // when to probe the offline repository again; zero if it is not offline
+	probeDelay   time.Duration // the current delay between probes
 }
 
 // now returns the wall clock time. It strips the monotonic reading, because that clock stands still while the server is suspended.
-func (t *scheduler) now() time.Time { return t.Clock.Now().Round(0) }
+func (s *scheduler) now() time.Time { return s.Clock.Now().Round(0) }
 
-// due reports whether it is time to call act.
-func (t *scheduler) due() bool {
-	lookIsDue := !t.nextProbe.IsZero() && !t.now().Before(t.nextProbe)
-	return lookIsDue || !t.now().Before(t.next)
+// isDue reports whether it is time to call runDueStep.
+func (s *scheduler) isDue() bool {
+	isProbeDue := !s.nextProbe.IsZero() && !s.now().Before(s.nextProbe)
+	return isProbeDue || !s.now().Before(s.nextRun)
 }
 
-// act takes the step that is due: it reads the stored state, probes an offline repository, or performs a run. A successful probe is followed by a run
+// runDueStep takes the step that is due: it reads the stored state, probes an offline repository, or performs a run. A successful probe is followed by a run
 // at once.
-func (t *scheduler) act(ctx context.Context) error {
+func (s *scheduler) runDueStep(ctx context.Context) error {
 	switch {
-	case t.next.IsZero():
-		return t.resume(ctx)
-	case t.now().Before(t.next): // only a probe is due
-		t.wait = shortWait
-		if err := t.WithRepository(ctx, func() error { return t.probe(ctx) }); err != nil {
-			t.scheduleProbe()
+	case s.nextRun.IsZero(): // the agent has just started
+		return s.resume(ctx)
+	case s.now().Before(s.nextRun): // only a probe is due
+		s.maxWait = shortWait
+		if err := s.WithRepository(ctx, func() error { return s.probeRepository(ctx) }); err != nil {
+			s.scheduleProbe()
 			return err
 		}
-		t.missed = true
-	case !t.missed:
-		t.planned = t.next
+		s.isCatchUp = true
+	case !s.isCatchUp: // a regular run is due
+		s.scheduledFor = s.nextRun
 	}
 
-	following := t.times.Next(t.now())
-	if t.missed {
-		following = time.Time{} // a catch-up run may start just before a scheduled time, so overrunning that time is not an error
+	following := s.cronSchedule.Next(s.now())
+	if s.isCatchUp {
+		following = noNextRun // a catch-up run may start just before a scheduled time, so overrunning that time is not an error
 	}
-	err := t.runBefore(ctx, following)
-	t.standby = t.newStandby(t.planned)
-	t.next = t.times.Next(t.now())
-	t.missed = false
+	err := s.runBefore(ctx, following)
+	s.standby = s.newStandby(s.scheduledFor)
+	s.nextRun = s.cronSchedule.Next(s.now())
+	s.isCatchUp = false
 
 	if errors.As(err, new(offlineError)) {
-		t.scheduleProbe()
+		s.scheduleProbe()
 		return err
 	}
-	t.nextProbe, t.probeDelay = time.Time{}, 0
+	s.nextProbe, s.probeDelay = time.Time{}, 0
 
 	// Record that the schedule has been handled up to now, unless the agent is stopping. In that case, its next start repeats the run.
 	if ctx.Err() != nil {
 		return err
 	}
-	self, _, readErr := t.readSelf(ctx)
+	self, _, readErr := s.readSelf(ctx)
 	if readErr != nil {
 		return errors.Join(err, readErr)
 	}
-	return errors.Join(err, self.SetTask(ctx, backup.Scheduling, backup.Status{Good: t.now().UTC()}))
+	return errors.Join(err, self.SetTask(ctx, backup.Scheduling, backup.Status{Good: s.now().UTC()}))
 }
 
 // scheduleProbe schedules the next probe of the repository, with exponential backoff.
-func (t *scheduler) scheduleProbe() {
-	t.probeDelay = min(max(2*t.probeDelay, minProbeDelay), maxProbeDelay)
-	t.nextProbe = t.now().Add(t.probeDelay)
+func (s *scheduler) scheduleProbe() {
+	s.probeDelay = min(max(2*s.probeDelay, minProbeDelay), maxProbeDelay)
+	s.nextProbe = s.now().Add(s.probeDelay)
 }
 
-// resume sets t.next from the state that an earlier process or an earlier agent has stored, so that the schedule continues where it left off.
-func (t *scheduler) resume(ctx context.Context) error {
-	self, _, err := t.readSelf(ctx)
+// resume sets s.nextRun from the state that an earlier process or an earlier agent has stored, so that the schedule continues where it left off.
+func (s *scheduler) resume(ctx context.Context) error {
+	self, _, err := s.readSelf(ctx)
 	if err != nil {
 		return err
 	}
 
+	// The status of the task backup.Scheduling stores the time up to which all scheduled runs have been handled.
 	handledUntil := self.Task(backup.Scheduling).Good
 	stored := handledUntil
-	if handledUntil.IsZero() {
+	if handledUntil.IsZero() { // fall back on the start of the last run
 		handledUntil = self.Statuses()[backup.WholeRun].Began
 	}
-	if handledUntil.IsZero() || handledUntil.After(t.now()) {
-		handledUntil = t.now().UTC()
+	if handledUntil.IsZero() || handledUntil.After(s.now()) { // there was no run yet, or the clock has been set back
+		handledUntil = s.now().UTC()
 	}
 	if !handledUntil.Equal(stored) {
 		if err := self.SetTask(ctx, backup.Scheduling, backup.Status{Good: handledUntil}); err != nil {
@@ -116,12 +117,12 @@ func (t *scheduler) resume(ctx context.Context) error {
 		}
 	}
 
-	t.next = t.times.Next(handledUntil)
-	if t.next.Before(t.now()) {
-		t.Log.Printf("the backup at %s was missed, and begins in %s", backup.When(t.next), catchUpDelay)
-		t.planned = t.next
-		t.next = t.now().Add(catchUpDelay)
-		t.missed = true
+	s.nextRun = s.cronSchedule.Next(handledUntil)
+	if s.nextRun.Before(s.now()) {
+		s.Log.Printf("the backup at %s was missed, and begins in %s", backup.When(s.nextRun), catchUpDelay)
+		s.scheduledFor = s.nextRun
+		s.nextRun = s.now().Add(catchUpDelay)
+		s.isCatchUp = true
 	}
 	return nil
 }

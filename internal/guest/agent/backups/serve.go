@@ -20,9 +20,10 @@ const (
 	pruneLockFile    = stateFolder + "/packs"  // locked shared by restores, and exclusively by pruning, which would move their data
 	needsCleanupFile = stateFolder + "/untidy" // exists from the start of a run until everything is cleaned up
 
-	// longWait is the Process.wait of scheduled runs and restores. It is longer than the 30 minutes after which restic considers any lock stale.
+	// longWait is how long scheduled runs and restores wait for a lock or a failing repository (Process.maxWait). It is longer than the 30 minutes
+	// after which restic considers any lock stale.
 	longWait = 45 * time.Minute
-	// shortWait is the Process.wait of commands that a user is waiting for.
+	// shortWait replaces longWait in commands that a user is waiting for.
 	shortWait = 10 * time.Second
 	// firstStartTimeout is shorter than the timeout of the agent's health check, so that the user sees the cause of a failed start.
 	firstStartTimeout = 2 * time.Minute
@@ -48,14 +49,14 @@ func (p *Process) Serve(ctx context.Context) error {
 	}
 
 	go p.watchFreezes(ctx)
-	schedule := &scheduler{Process: p, times: times}
+	schedule := &scheduler{Process: p, cronSchedule: times}
 	for lastLogged := ""; p.Clock.Sleep(ctx, time.Second) == nil; {
 		switch {
-		case schedule.due():
-			err = schedule.act(ctx)
-		case schedule.standby.due():
-			err = schedule.standby.act(ctx)
-		case p.Machine.Exists(needsCleanupFile):
+		case schedule.isDue():
+			err = schedule.runDueStep(ctx)
+		case schedule.standby.isDue(): // the last run left database clusters to the agents of other nodes, and their backups are still awaited
+			err = schedule.standby.checkClusters(ctx)
+		case p.Machine.Exists(needsCleanupFile): // clean up, and run nothing afterwards
 			err = p.runAfterCleanup(ctx, func() error { return nil })
 		}
 
@@ -82,8 +83,8 @@ func (p *Process) RunScheduled(ctx context.Context) error {
 
 // runBefore performs a scheduled run that should finish before next, the time of the following run. A zero next means no such expectation.
 func (p *Process) runBefore(ctx context.Context, next time.Time) error {
-	p.wait = longWait
-	return p.runAfterCleanup(ctx, func() error { return p.run(ctx, nil, next) })
+	p.maxWait = longWait
+	return p.runAfterCleanup(ctx, func() error { return p.runBackups(ctx, nil, next) }) // nil selects all owners
 }
 
 // firstStart checks that the agent can use Incus, and opens the repository. It is the only place that creates a repository: if the repository is
@@ -102,7 +103,8 @@ func (p *Process) firstStart(ctx context.Context) error {
 	}
 
 	err = p.WithRepository(ctx, func() error { return p.open(ctx) })
-	diskIsMissing := p.MustExist && errors.Is(err, errNoDisk) // not fatal, because each run reports it
+	// MustExist means that a previous agent has used the repository. If its disk is missing now, that is not fatal, because each run reports it.
+	diskIsMissing := p.MustExist && errors.Is(err, errNoDisk)
 	if err != nil && !diskIsMissing {
 		return err
 	}
@@ -161,7 +163,7 @@ func (p *Process) recoverInterrupted(ctx context.Context) error {
 			continue
 		}
 		cause := errInterrupted
-		if owner == backup.WholeRun {
+		if owner == backup.WholeRun { // the status of the run as a whole, so ping_url gets one ping rather than one for each owner
 			cause = errors.Join(cause, p.ping(ctx, cause))
 		}
 		if err := p.recordEnd(ctx, self, owner, s, cause); err != nil {

@@ -25,20 +25,20 @@ const (
 	filesTag     = "files="      // the expected number of files
 	unknownCount = "unknown"     // the value of filesTag if the number is not known
 	failedTag    = "homelab-ops-failed"
-	originTag    = "origin=" // see backup.Settings.Origin
-	logsTag      = "logs="   // see backup.Snapshot.Logs
+	originTag    = "origin=" // a hash of the server and the project, because several of them may share a repository
+	logsTag      = "logs="   // how many bytes of the backup are a database's write-ahead logs
 	versionTag   = "@"       // the separator in tags of the form APP@VERSION
 )
 
 // tagsOf returns the tags for a new backup. files is the value of filesTag.
 func (p *Process) tagsOf(m backup.Manifest, files string) []string {
 	tags := []string{ourTag, originTag + p.Settings.Origin(), filesTag + files}
-	if p.manual {
+	if p.isManual {
 		tags = append(tags, manualTag)
 	}
-	for _, one := range m.Apps {
-		if one.Version != "" {
-			tags = append(tags, one.Name+versionTag+strings.ReplaceAll(one.Version, ",", "_"))
+	for _, a := range m.Apps {
+		if a.Version != "" {
+			tags = append(tags, a.Name+versionTag+strings.ReplaceAll(a.Version, ",", "_")) // restic splits tags at commas
 		}
 	}
 	return tags
@@ -74,19 +74,21 @@ func parseSnapshots(text []byte) (all []backup.Snapshot, err error) {
 	})
 
 	// Adding failedTag creates a copy of a snapshot, and an append-only server keeps the untagged original too. Both must count as failed.
-	tagged := slices.DeleteFunc(slices.Clone(entries), func(l resticSnapshot) bool { return !slices.Contains(l.Tags, failedTag) })
-	var after []string // the value of afterTag for each element of all
+	failedEntries := slices.DeleteFunc(slices.Clone(entries), func(e resticSnapshot) bool { return !slices.Contains(e.Tags, failedTag) })
+	var after []string // for each element of all, the value of afterTag, which names the earlier backup to compare its size with
 	for _, entry := range entries {
 		if entry.owner() != "" {
-			failed := slices.ContainsFunc(tagged, func(other resticSnapshot) bool { return other.Time.Equal(entry.Time) && other.owner() == entry.owner() })
+			isSameBackup := func(other resticSnapshot) bool { return other.Time.Equal(entry.Time) && other.owner() == entry.owner() }
+			failed := slices.ContainsFunc(failedEntries, isSameBackup)
 			all = append(all, entry.toSnapshot(failed))
 			after = append(after, entry.tagValue(afterTag))
 		}
 	}
 
+	// Link each backup that has lost most of its data to the last backup before the loss.
 	for n, s := range all {
 		if s.Complete {
-			all[n].Fuller = fullerThan(s, after[n], all)
+			all[n].Fuller = backupBeforeLoss(s, after[n], all)
 		}
 	}
 	return all, nil
@@ -94,11 +96,11 @@ func parseSnapshots(text []byte) (all []backup.Snapshot, err error) {
 
 // rank orders snapshots that have the same time, best first. Such duplicates arise from `restic repair` and `restic rewrite` without --forget, which
 // tag the new snapshot and keep the original. After a repair the original is the damaged one, whereas after a rewrite the original has more files.
-func (l resticSnapshot) rank() int {
+func (r resticSnapshot) rank() int {
 	switch {
-	case slices.Contains(l.Tags, "repaired"):
+	case slices.Contains(r.Tags, "repaired"):
 		return 0
-	case slices.Contains(l.Tags, "rewrite"):
+	case slices.Contains(r.Tags, "rewrite"):
 		return 2
 	}
 	return 1
@@ -106,21 +108,21 @@ func (l resticSnapshot) rank() int {
 
 // owner returns the stack or App that a snapshot belongs to, or "" if no agent created the snapshot. The name is taken from the snapshot's path,
 // because unlike the host name and the tags, no restic command can change the path.
-func (l resticSnapshot) owner() string {
-	if len(l.Paths) != 1 || path.Dir(l.Paths[0]) != backup.SourceFolder {
+func (r resticSnapshot) owner() string {
+	if len(r.Paths) != 1 || path.Dir(r.Paths[0]) != backup.SourceFolder {
 		return ""
 	}
-	owner := path.Base(l.Paths[0])
-	if owner != l.Hostname && !slices.Contains(l.Tags, ourTag) {
+	owner := path.Base(r.Paths[0])
+	if owner != r.Hostname && !slices.Contains(r.Tags, ourTag) {
 		return ""
 	}
 	return owner
 }
 
 // tagValue returns the rest of the first tag that starts with prefix, or "" if there is no such tag.
-func (l resticSnapshot) tagValue(prefix string) string {
-	for _, tag := range l.Tags {
-		if value, is := strings.CutPrefix(tag, prefix); is {
+func (r resticSnapshot) tagValue(prefix string) string {
+	for _, tag := range r.Tags {
+		if value, ok := strings.CutPrefix(tag, prefix); ok {
 			return value
 		}
 	}
@@ -128,25 +130,27 @@ func (l resticSnapshot) tagValue(prefix string) string {
 }
 
 // toSnapshot converts the entry, and decides from its file counts whether the backup is complete.
-func (l resticSnapshot) toSnapshot(failed bool) backup.Snapshot {
+func (r resticSnapshot) toSnapshot(failed bool) backup.Snapshot {
 	s := backup.Snapshot{
-		ID: l.ID, Owner: l.owner(), Time: l.Time, Size: l.Summary.Size, Added: l.Summary.Added, Versions: map[string]string{},
-		Manual: slices.Contains(l.Tags, manualTag), Failed: failed,
+		ID: r.ID, Owner: r.owner(), Time: r.Time, Size: r.Summary.Size, Added: r.Summary.Added, Versions: map[string]string{},
+		Manual: slices.Contains(r.Tags, manualTag), Failed: failed,
 	}
-	if s.Owner == l.Hostname && slices.Contains(l.Tags, ourTag) {
-		s.Origin = l.tagValue(originTag)
+	// If the user has changed the host name or removed our tag, the backup gets no origin, and so the retention policy never deletes it.
+	if s.Owner == r.Hostname && slices.Contains(r.Tags, ourTag) {
+		s.Origin = r.tagValue(originTag)
 	}
-	s.Logs, _ = strconv.ParseInt(l.tagValue(logsTag), 10, 64) // 0 without the tag
+	s.Logs, _ = strconv.ParseInt(r.tagValue(logsTag), 10, 64) // 0 without the tag
 
-	read := l.Summary.New + l.Summary.Changed + l.Summary.Unmodified
-	files, err := strconv.Atoi(l.tagValue(filesTag))
-	if l.tagValue(filesTag) == unknownCount {
+	read := r.Summary.New + r.Summary.Changed + r.Summary.Unmodified
+	files, err := strconv.Atoi(r.tagValue(filesTag))
+	if r.tagValue(filesTag) == unknownCount {
 		files, err = read, nil
 	}
+	// A backup is unverified if its file counts were lost, for example through `restic tag --set`.
 	s.Unverified = !failed && (err != nil || read == 0) // a real backup contains at least the manifest file
 	s.Complete = !failed && !s.Unverified && read == files
-	for _, tag := range l.Tags {
-		if name, version, is := strings.Cut(tag, versionTag); is {
+	for _, tag := range r.Tags {
+		if name, version, isVersion := strings.Cut(tag, versionTag); isVersion {
 			s.Versions[name] = version
 		}
 	}

@@ -45,13 +45,13 @@ func (e remoteSourceError) Error() string { return "its source is on the node of
 // on that agent's node.
 func clusterOf(self backup.Agent, project inventory.Project, raw incus.Instance) workload {
 	tag, name := app.BackupOf(raw.Config), raw.Config[app.KeyApp]
-	s := workload{Scope: tag.Scope, owner: name, apps: []string{name}, source: tag.Source, location: raw.Location}
-	agents, _ := backup.AgentsIn(project, nil, self.Settings.Name) // findSource reports the error
-	s.last = agents.Statuses()[name]
+	w := workload{Scope: tag.Scope, owner: name, apps: []string{name}, sourceSpec: tag.Source, agentNode: raw.Location}
+	agents, _ := backup.AgentsIn(project, nil, self.Settings.Name) // findSource makes the same call, and reports the error
+	w.lastStatus = agents.Statuses()[name]
 	if slices.ContainsFunc(project.OfApp(name), func(member incus.Instance) bool { return member.Location == self.Location }) {
-		s.location = self.Location
+		w.agentNode = self.Location
 	}
-	return s
+	return w
 }
 
 // findSource picks the first member that has all acknowledged writes, and returns it if it is on the agent's own node. It returns a remoteSourceError
@@ -68,14 +68,14 @@ func (p *Process) findSource(ctx context.Context, self backup.Agent, project inv
 
 	// In a scheduled run, all agents must pick the same member, so they use the same order. `backup now` runs in only one agent, which can prefer its
 	// own node.
-	if p.manual {
+	if p.isManual {
 		slices.SortStableFunc(members, func(a, b incus.Instance) int { return distance(a, self) - distance(b, self) })
 	}
 
 	results := make([]error, len(members))
 	var checks sync.WaitGroup
 	for n, member := range members {
-		checks.Go(func() { results[n] = p.checkMember(ctx, member, cluster.source) })
+		checks.Go(func() { results[n] = p.checkMember(ctx, member, cluster.sourceSpec) })
 	}
 	checks.Wait()
 
@@ -103,11 +103,11 @@ func distance(member incus.Instance, from backup.Agent) int {
 }
 
 // membersOf returns the instances of a cluster, sorted by name. They include a new instance that an interrupted update has not promoted yet, because
-// it may be the leader. It returns errUnfinishedApply during a return to a restore point or a major upgrade.
+// it may be the leader. It returns errUnfinishedApply while the cluster is being rolled back to a restore point or is in a major upgrade.
 func membersOf(project inventory.Project, name string) ([]incus.Instance, error) {
 	members := slices.Clone(project.OfApp(name))
 	for _, raw := range members {
-		if raw.Config[app.KeyReturn]+raw.Config[app.KeyUpgrade] != "" {
+		if isRestoringOrUpgrading := raw.Config[app.KeyReturn]+raw.Config[app.KeyUpgrade] != ""; isRestoringOrUpgrading {
 			return nil, errUnfinishedApply
 		}
 	}
@@ -115,7 +115,7 @@ func membersOf(project inventory.Project, name string) ([]incus.Instance, error)
 	return members, nil
 }
 
-// checkMember runs the source command in a member, and returns an error unless the member has all acknowledged writes.
+// checkMember returns an error unless a member has all acknowledged writes. It runs source.Command in the member, which tests exactly that.
 func (p *Process) checkMember(ctx context.Context, member incus.Instance, source *app.Source) error {
 	if !member.Running() {
 		return fmt.Errorf("%s: it is not running", member.Name)
@@ -134,57 +134,58 @@ func (p *Process) checkMember(ctx context.Context, member incus.Instance, source
 	return nil
 }
 
-// cloneSource clones the data volume of the cluster's source. It is the counterpart of clone for a cluster.
-func (t *backupJob) cloneSource(ctx context.Context) error {
-	cluster, began := t.workload, t.Clock.Now()
-	self, project, err := t.Process.readSelf(ctx) // read again, because an apply may have ended just before the locks were taken
+// cloneSource clones the data volume of the cluster's source. It is the counterpart of freezeAndClone for a cluster.
+func (j *backupJob) cloneSource(ctx context.Context) error {
+	cluster, began := j.workload, j.Clock.Now()
+	self, project, err := j.readSelf(ctx) // read again, because an apply may have ended just before the locks were taken
 	if err != nil {
 		return err
 	}
-	source, err := t.findSource(ctx, self, project, cluster)
+	source, err := j.findSource(ctx, self, project, cluster)
 	if err != nil {
 		return err
 	}
 
-	live, err := t.readSource(ctx, source)
+	live, err := j.readSource(ctx, source)
 	if err != nil {
 		return err
 	}
-	if err := t.Clock.Sleep(ctx, flushDelay); err != nil {
+	if err := j.Clock.Sleep(ctx, flushDelay); err != nil {
 		return err
 	}
 
 	// Record the volume as a seed: data that is not tied to a particular replica, so that it doesn't matter which member it came from.
-	t.manifest = backup.Describe(cluster.owner, live, began)
-	seed := &t.manifest.Volumes[0]
+	j.manifest = backup.Describe(cluster.owner, live, began)
+	seed := &j.manifest.Volumes[0]
 	seed.Identity = backup.AsSeed(seed.Identity)
 	seed.Config[app.KeyPhase] = string(app.Active)
 	seed.Folder, seed.Seed = seed.Name, true
 
 	// After the snapshot is taken, check that the member still has all acknowledged writes.
 	confirm := func(ctx context.Context) error {
-		if err := t.checkMember(ctx, source, cluster.source); err != nil {
+		if err := j.checkMember(ctx, source, cluster.sourceSpec); err != nil {
 			return errors.Join(errNoSource, err)
 		}
 		return nil
 	}
-	_, err = t.cloneMoment(ctx, restore.Moment{Live: live, Purpose: self.Purpose(), Limit: retry.CleanupTimeout, Confirm: confirm})
+	_, err = j.cloneMoment(ctx, restore.Moment{Live: live, Purpose: self.Purpose(), Limit: retry.CleanupTimeout, Confirm: confirm})
 	return err
 }
 
 // readSource returns the source instance together with the volume that holds its data.
-func (t *backupJob) readSource(ctx context.Context, source incus.Instance) (restore.Live, error) {
-	mounted, isMounted := inventory.MountsOf(source.Devices)[t.workload.source.Volume]
+func (j *backupJob) readSource(ctx context.Context, source incus.Instance) (restore.Live, error) {
+	mounted, isMounted := inventory.MountsOf(source.Devices)[j.workload.sourceSpec.Volume]
 	if !isMounted {
 		return restore.Live{}, fmt.Errorf("%s lacks the volume %q, because an update is unfinished. Run `terraform apply`",
-			source.Name, t.workload.source.Volume)
+			source.Name, j.workload.sourceSpec.Volume)
 	}
 
-	volumes, err := t.restoreStore.Volumes.InPool(ctx, mounted.Pool, incus.Named(mounted.Volume))
+	volumes, err := j.restoreStore.Volumes.InPool(ctx, mounted.Pool, incus.Named(mounted.Volume))
 	if err != nil {
 		return restore.Live{}, err
 	}
-	volumes = slices.DeleteFunc(volumes, func(v volume.Stored) bool { return v.Node != "" && v.Node != t.self.Node() })
+	isOnOtherNode := func(v volume.Stored) bool { return v.Node != "" && v.Node != j.self.Node() }
+	volumes = slices.DeleteFunc(volumes, isOnOtherNode)
 	if len(volumes) != 1 {
 		return restore.Live{}, fmt.Errorf("could not find volume %s of %s", mounted.Volume, source.Name)
 	}

@@ -21,34 +21,34 @@ const (
 	standbyTimeout = 5 * time.Minute
 )
 
-// delegateClusters moves the clusters whose source is on another node from workloads to p.delegated.
+// delegateClusters moves the clusters whose source is on another node from workloads to p.delegatedTo.
 func (p *Process) delegateClusters(ctx context.Context, self backup.Agent, project inventory.Project, workloads map[string]workload) {
-	for name, s := range workloads {
-		if s.source == nil {
+	for name, w := range workloads {
+		if !w.isCluster() {
 			continue
 		}
-		_, err := p.findSource(ctx, self, project, s)
+		_, err := p.findSource(ctx, self, project, w)
 		if p.delegateIfRemote(name, err) {
 			delete(workloads, name)
 		}
 	}
 }
 
-// delegateIfRemote reports whether err says that another agent has to back up owner. If so, it records the owner in p.delegated.
+// delegateIfRemote reports whether err says that another agent has to back up owner. If so, it records the owner in p.delegatedTo.
 func (p *Process) delegateIfRemote(owner string, err error) bool {
-	elsewhere, is := errors.AsType[remoteSourceError](err)
-	if is {
+	elsewhere, isRemote := errors.AsType[remoteSourceError](err)
+	if isRemote {
 		p.Log.Printf("%s: %s", owner, elsewhere)
-		p.delegated[owner] = elsewhere.agent
+		p.delegatedTo[owner] = elsewhere.agent
 	}
-	return is
+	return isRemote
 }
 
-// forward runs `backup now` in the responsible agent for each owner in p.delegated. The caller must not hold the run lock, because the other agent
-// may forward the command back.
-func (p *Process) forward(ctx context.Context, options []string) (failed error) {
-	for _, owner := range slices.Sorted(maps.Keys(p.delegated)) {
-		other := p.delegated[owner]
+// forwardDelegated runs `backup now` in the responsible agent for each owner in p.delegatedTo. The caller must not hold the run lock, because
+// the other agent may forward the command back.
+func (p *Process) forwardDelegated(ctx context.Context, options []string) (failed error) {
+	for _, owner := range slices.Sorted(maps.Keys(p.delegatedTo)) {
+		other := p.delegatedTo[owner]
 		if _, err := other.Run(ctx, slices.Concat([]string{"now"}, options, []string{owner})...); err != nil {
 			failed = errors.Join(failed, err)
 			continue
@@ -61,23 +61,23 @@ func (p *Process) forward(ctx context.Context, options []string) (failed error) 
 // standby tracks the delegated clusters whose scheduled backup doesn't exist yet.
 type standby struct {
 	*Process
-	owners    []string
-	since     time.Time // the scheduled time; only a backup that started at or after it counts
-	nextCheck time.Time // when to check the clusters again
-	deadline  time.Time // when to give up
+	owners       []string
+	scheduledFor time.Time // the scheduled time; only a backup that started at or after it counts
+	nextCheck    time.Time // when to check the clusters again
+	deadline     time.Time // when to give up
 }
 
-// newStandby starts to track the clusters that the run for the scheduled time since has delegated.
-func (p *Process) newStandby(since time.Time) standby {
+// newStandby starts to track the clusters that the last run has delegated. scheduledFor is the scheduled time of that run.
+func (p *Process) newStandby(scheduledFor time.Time) standby {
 	now := p.Clock.Now()
-	owners := slices.Sorted(maps.Keys(p.delegated))
-	return standby{Process: p, owners: owners, since: since, nextCheck: now.Add(standbyInterval), deadline: now.Add(standbyTimeout)}
+	owners := slices.Sorted(maps.Keys(p.delegatedTo))
+	return standby{Process: p, owners: owners, scheduledFor: scheduledFor, nextCheck: now.Add(standbyInterval), deadline: now.Add(standbyTimeout)}
 }
 
-func (s *standby) due() bool { return len(s.owners) > 0 && !s.Clock.Now().Before(s.nextCheck) }
+func (s *standby) isDue() bool { return len(s.owners) > 0 && !s.Clock.Now().Before(s.nextCheck) }
 
-// act checks each cluster once, and stops tracking those that are done.
-func (s *standby) act(ctx context.Context) (failed error) {
+// checkClusters checks each cluster once, and stops tracking those that are done.
+func (s *standby) checkClusters(ctx context.Context) (failed error) {
 	s.nextCheck = s.Clock.Now().Add(standbyInterval)
 	s.owners = slices.DeleteFunc(s.owners, func(owner string) bool {
 		done, err := s.checkCluster(ctx, owner)
@@ -103,11 +103,12 @@ func (s *standby) checkCluster(ctx context.Context, owner string) (done bool, er
 		return false, err
 	}
 	cluster := s.workloadsOf(self, project)[owner]
-	if cluster.source == nil {
+	if !cluster.isCluster() { // it was deleted or changed, or has no member on this node any more
 		return true, nil
 	}
 
-	if latest := agents.Statuses()[owner]; !latest.Good.Before(s.since) && !latest.Running {
+	latest := agents.Statuses()[owner]
+	if isBackedUp := !latest.Good.Before(s.scheduledFor) && !latest.Running; isBackedUp {
 		// Keep a copy of the status, because the other agent's copy would be lost with its node.
 		return true, self.SetStatus(ctx, owner, latest)
 	}
@@ -115,7 +116,7 @@ func (s *standby) checkCluster(ctx context.Context, owner string) (done bool, er
 	isRunningAnywhere := func(name string) bool {
 		return slices.ContainsFunc(agents, func(a backup.Agent) bool { return a.Running() && a.Statuses()[name].Running })
 	}
-	if isRunningAnywhere(backup.WholeRun) {
+	if isRunningAnywhere(backup.WholeRun) { // an agent is in a run, and may still get to this cluster
 		s.deadline = s.Clock.Now().Add(standbyTimeout)
 	}
 	if isRunningAnywhere(owner) {
@@ -125,9 +126,11 @@ func (s *standby) checkCluster(ctx context.Context, owner string) (done bool, er
 	if _, err := s.findSource(ctx, self, project, cluster); errors.As(err, new(remoteSourceError)) {
 		return false, nil
 	}
-	s.wait = longWait
-	err = s.runAfterCleanup(ctx, func() error { return s.run(ctx, []string{owner}, time.Time{}) })
-	if _, delegatedAgain := s.delegated[owner]; delegatedAgain {
+
+	// No other agent has the source, so try to take the backup here.
+	s.maxWait = longWait
+	err = s.runAfterCleanup(ctx, func() error { return s.runBackups(ctx, []string{owner}, noNextRun) })
+	if _, delegatedAgain := s.delegatedTo[owner]; delegatedAgain {
 		s.deadline = s.Clock.Now().Add(standbyTimeout)
 		return false, err
 	}

@@ -39,9 +39,9 @@ type backupJob struct {
 // backUp clones the volumes of an owner while holding the owner's locks, and uploads the clones after releasing the locks. It updates status with the
 // results. The caller must call cleanUp afterwards, even if backUp fails.
 func (p *Process) backUp(ctx context.Context, owner string, status *backup.Status) error {
-	t := &backupJob{Process: p, clones: map[string]volume.Partial{}}
-	err := t.awaitSourceAndClone(ctx, owner)
-	status.Pause = t.pause
+	job := &backupJob{Process: p, clones: map[string]volume.Partial{}}
+	err := job.awaitSourceAndClone(ctx, owner)
+	status.Pause = job.pause
 	if err != nil {
 		return err
 	}
@@ -53,35 +53,35 @@ func (p *Process) backUp(ctx context.Context, owner string, status *backup.Statu
 			return err
 		}
 	}
-	if err := t.self.Mount(ctx, folder, t.clones); err != nil {
+	if err := job.self.Mount(ctx, folder, job.clones); err != nil {
 		return err
 	}
-	return p.upload(ctx, t.workload, t.manifest, status)
+	return p.upload(ctx, job.workload, job.manifest, status)
 }
 
 // awaitSourceAndClone calls awaitLocksAndClone, and retries for up to SourceWait while a database cluster has no member that can be backed up. The
 // locks are released between attempts, because an apply may need them to repair the cluster.
-func (t *backupJob) awaitSourceAndClone(ctx context.Context, owner string) error {
+func (j *backupJob) awaitSourceAndClone(ctx context.Context, owner string) error {
 	var deadline time.Time
 	for {
-		err := t.awaitLocksAndClone(ctx, owner)
+		err := j.awaitLocksAndClone(ctx, owner)
 		if deadline.IsZero() {
-			deadline = t.Clock.Now().Add(SourceWait)
+			deadline = j.Clock.Now().Add(SourceWait)
 		}
 
 		// For a cluster, a temporary error such as a lost node is also retried, unless cloning has begun.
-		isRetryable := errors.Is(err, errNoSource) || (t.workload.source != nil && retry.Temporary(err) && len(t.clones) == 0)
-		if !isRetryable || t.Clock.Now().After(deadline) || t.Clock.Sleep(ctx, sourceRetryDelay) != nil {
+		isRetryable := errors.Is(err, errNoSource) || (j.workload.isCluster() && retry.Temporary(err) && len(j.clones) == 0)
+		if !isRetryable || j.Clock.Now().After(deadline) || j.Clock.Sleep(ctx, sourceRetryDelay) != nil {
 			return err
 		}
 	}
 }
 
-// awaitLocksAndClone calls lockAndClone, and retries for up to t.wait while another process holds one of the locks.
-func (t *backupJob) awaitLocksAndClone(ctx context.Context, owner string) error {
-	clock := retry.SystemClock{} // locks expire in real time, whatever t.Clock is
-	for deadline := clock.Now().Add(t.wait); ; {
-		err := t.lockAndClone(ctx, owner)
+// awaitLocksAndClone calls lockAndClone, and retries for up to maxWait while another process holds one of the locks.
+func (j *backupJob) awaitLocksAndClone(ctx context.Context, owner string) error {
+	clock := retry.SystemClock{} // locks expire in real time, even if Env.Clock is simulated
+	for deadline := clock.Now().Add(j.maxWait); ; {
+		err := j.lockAndClone(ctx, owner)
 		if !errors.Is(err, lease.ErrHeld) || clock.Now().After(deadline) || clock.Sleep(ctx, retry.RetryDelay) != nil {
 			return err
 		}
@@ -90,101 +90,105 @@ func (t *backupJob) awaitLocksAndClone(ctx context.Context, owner string) error 
 
 // lockAndClone takes the locks of the owner and its Apps, clones the volumes, and releases the locks. If any lock is taken, it releases the others
 // and fails instead of waiting, because an apply that holds one of the locks may be waiting for the rest.
-func (t *backupJob) lockAndClone(ctx context.Context, owner string) (err error) {
+func (j *backupJob) lockAndClone(ctx context.Context, owner string) (err error) {
 	var project inventory.Project
-	t.self, project, err = t.Process.readSelf(ctx)
+	j.self, project, err = j.readSelf(ctx)
 	if err != nil {
 		return err
 	}
 
+	// A freeze is recorded on the agent's instance until it has ended, so a remaining record means that instances may still be frozen.
 	isBackupFreeze := func(f temporary.Freeze) bool { return f.Purpose == temporary.ForBackup }
-	if slices.ContainsFunc(slices.Collect(maps.Values(temporary.FreezesOn(t.self.Instance))), isBackupFreeze) {
+	if slices.ContainsFunc(slices.Collect(maps.Values(temporary.FreezesOn(j.self.Instance))), isBackupFreeze) {
 		return errors.New("the last backup is not cleaned up")
 	}
 
-	current, exists := t.workloadsOf(t.self, project)[owner]
+	current, exists := j.workloadsOf(j.self, project)[owner]
 	if !exists {
 		return errors.New("it was deleted or moved during the backup")
 	}
-	t.workload = current
-	t.workload.services = project.OfOwner(owner)
+	j.workload = current
+	j.workload.services = project.OfOwner(owner)
 
 	locks := slices.Insert(slices.Sorted(slices.Values(current.apps)), 0, lease.OfOwner(owner))
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	for _, name := range locks {
-		held, err := t.leases.Take(ctx, t.Settings.Project, name, rand.Text())
+		runID := rand.Text()
+		held, err := j.leases.Take(ctx, j.Settings.Project, name, runID)
 		if err != nil {
 			return err
 		}
-		held.Keep(ctx, cancel)
+		held.Keep(ctx, cancel) // renews the lock, and cancels ctx if the lock is lost
 		release := held.Release
-		if name == locks[0] {
-			release = held.Forget // the owner's lock can be deleted, because nothing stores its term number
+		// Forget also deletes the lock, which resets its counter of holders. That is safe for the owner's lock, because nothing stores its counter.
+		if isOwnerLock := name == locks[0]; isOwnerLock {
+			release = held.Forget
 		}
 		defer release(ctx) //nolint:errcheck // a lock that is not released expires
 	}
 
-	if err := (temporary.Sweeper{Points: t.restoreStore}).Sweep(ctx, owner); err != nil {
-		t.Log.Printf("%s: could not clean up after a killed apply: %s", owner, err)
+	if err := (temporary.Sweeper{Points: j.restoreStore}).Sweep(ctx, owner); err != nil {
+		j.Log.Printf("%s: could not clean up after a killed apply: %s", owner, err)
 	}
-	if current.source != nil {
-		return t.cloneSource(ctx)
+	if current.isCluster() {
+		return j.cloneSource(ctx)
 	}
-	return t.clone(ctx, current)
+	return j.freezeAndClone(ctx, current)
 }
 
 var errUnfinishedApply = errors.New("an apply was interrupted, so the data may be between two versions. Run `terraform apply`, without running = false")
 
-// clone checks that the workload is in a state that can be backed up, and clones its volumes while its running instances are frozen.
-func (t *backupJob) clone(ctx context.Context, w workload) error {
-	live, err := t.restoreStore.ReadLive(ctx, w.owner, w.apps...)
+// freezeAndClone checks that the workload is in a state that can be backed up, and clones its volumes while its running instances are frozen.
+func (j *backupJob) freezeAndClone(ctx context.Context, w workload) error {
+	live, err := j.restoreStore.ReadLive(ctx, w.owner, w.apps...)
 	if err != nil {
 		return err
 	}
 
 	// Leave out unmounted volumes on other nodes, and the volumes that the user has excluded.
-	isOnOtherNode := func(v volume.Stored) bool { return v.Node != "" && v.Node != t.self.Node() }
+	isOnOtherNode := func(v volume.Stored) bool { return v.Node != "" && v.Node != j.self.Node() }
 	live.Volumes = slices.DeleteFunc(live.Volumes, func(v volume.Stored) bool { return isOnOtherNode(v) && !live.Mounts(v) })
-	live.Volumes = slices.DeleteFunc(live.Volumes, func(v volume.Stored) bool { return w.owns(v.Identity()) && w.Excludes(v.Config[app.KeyVolume]) })
+	live.Volumes = slices.DeleteFunc(live.Volumes, func(v volume.Stored) bool { return w.ownsVolume(v.Identity()) && w.Excludes(v.Config[app.KeyVolume]) })
 
-	t.manifest = backup.Describe(w.owner, live, t.Clock.Now())
+	j.manifest = backup.Describe(w.owner, live, j.Clock.Now())
 	switch {
 	case live.Unsettled():
 		return errUnfinishedApply
-	case len(t.manifest.Apps) < max(len(w.apps), 1):
+	case len(j.manifest.Apps) < max(len(w.apps), 1): // w.apps is empty for a stack, which needs at least one App
 		return errors.New("one of its Apps has no instance, or its node is offline")
 	case slices.ContainsFunc(live.Volumes, isOnOtherNode):
 		return fmt.Errorf("its volumes are on the nodes %s, but a backup needs them on one. Use one node, or a shared pool", inventory.Joined(live.Nodes()))
 	}
 
-	moment := restore.Moment{Live: live, Purpose: t.self.Purpose(), Limit: cmp.Or(w.maxPause, restore.DefaultPause)}
+	moment := restore.Moment{Live: live, Purpose: j.self.Purpose(), Limit: cmp.Or(w.maxPause, restore.DefaultPause)}
 	for _, raw := range live.Instances {
 		if raw.Running() {
 			moment.Freeze = append(moment.Freeze, raw.Name)
 		}
 	}
-	moment.Record = temporary.FreezeRecord{Instances: t.restoreStore.Instances, Agent: t.self.Instance, Owner: w.owner, Purpose: temporary.ForBackup}
-	t.pause, err = t.cloneMoment(ctx, moment)
+	moment.Record = temporary.FreezeRecord{Instances: j.restoreStore.Instances, Agent: j.self.Instance, Owner: w.owner, Purpose: temporary.ForBackup}
+	j.pause, err = j.cloneMoment(ctx, moment)
 	return err
 }
 
-// cloneMoment takes simultaneous snapshots of m.Volumes, clones them, and records the clones in t.clones. m.Volumes must be in the same order as
-// t.manifest.Volumes. It returns how long the instances were frozen.
-func (t *backupJob) cloneMoment(ctx context.Context, m restore.Moment) (time.Duration, error) {
-	pause, err := t.restoreStore.CloneMoment(ctx, m, func(v volume.Stored) incus.StorageVolume {
+// cloneMoment takes simultaneous snapshots of m.Volumes, clones them, and records the clones in j.clones. m.Volumes must be in the same order as
+// j.manifest.Volumes. It returns how long the instances were frozen.
+func (j *backupJob) cloneMoment(ctx context.Context, m restore.Moment) (time.Duration, error) {
+	pause, err := j.restoreStore.CloneMoment(ctx, m, func(v volume.Stored) incus.StorageVolume {
 		at := slices.IndexFunc(m.Volumes, func(other volume.Stored) bool { return other.Name == v.Name })
-		clone := t.self.Clone(v)
-		t.clones[t.manifest.Volumes[at].Folder] = clone
+		clone := j.self.Clone(v)
+		j.clones[j.manifest.Volumes[at].Folder] = clone
 		return incus.StorageVolume{Name: clone.Name(), Description: "volume " + v.Name + " during a backup", Config: clone.Config}
 	})
 	if errors.Is(err, instance.ErrPauseTooLong) {
 		return pause, fmt.Errorf("%w. Increase backup.max_pause, or use a pool with instant snapshots", err)
 	}
 
-	for _, clone := range t.clones {
+	// Mark the clones as completely copied. Otherwise, deleting them would wait for all copy operations in the project.
+	for _, clone := range j.clones {
 		if err == nil {
-			err = t.restoreStore.Volumes.Copied(ctx, clone)
+			err = j.restoreStore.Volumes.Copied(ctx, clone)
 		}
 	}
 	return pause, err

@@ -25,7 +25,8 @@ import (
 // DownloadPrefix is the start of the name of a download folder, which holds the files of an unfinished backup.Transfer.
 const DownloadPrefix = ".homelab-ops-restore-"
 
-// transferJob is a backup.Transfer together with the file systems of its target.
+// transferJob is a backup.Transfer together with the file systems of its target. In the Transfer, ID is the backup's ID, and From and Folder are the
+// names of the owner and the folder in the backup. Owner is the stack or App that the folder is restored for, which may have another name.
 type transferJob struct {
 	*Process
 	backup.Transfer
@@ -35,39 +36,39 @@ type transferJob struct {
 
 // transfer runs one of the four transfer commands. transferJSON is the encoded backup.Transfer.
 func (p *Process) transfer(ctx context.Context, command, transferJSON string, output io.Writer) error {
-	t := &transferJob{Process: p}
-	if err := json.Unmarshal([]byte(transferJSON), &t.Transfer); err != nil {
+	job := &transferJob{Process: p}
+	if err := json.Unmarshal([]byte(transferJSON), &job.Transfer); err != nil {
 		return err
 	}
 
-	if err := p.Machine.CheckMounted(t.Mount); err != nil {
+	if err := p.Machine.CheckMounted(job.Mount); err != nil {
 		return err
 	}
-	t.target = path.Join(t.Mount, t.Below)
-	mounts, err := p.Machine.Mounts(t.target)
+	job.target = path.Join(job.Mount, job.Below) // t.Mount is the mount that contains the target, and t.Below the target's path within it
+	mounts, err := p.Machine.Mounts(job.target)
 	if err != nil {
 		return err
 	}
-	t.mountPoints = slices.Sorted(maps.Keys(mounts))
+	job.mountPoints = slices.Sorted(maps.Keys(mounts))
 
 	switch command {
 	case "compare":
 		return p.WithRepository(ctx, func() error {
-			gap, _, err := t.compare(ctx)
+			gap, _, err := job.compare(ctx)
 			return errors.Join(err, json.NewEncoder(output).Encode(gap))
 		})
 	case "fetch":
-		return p.withRestoreJob(ctx, t.ID, t.From, t.Mount, output, func(r *restoreJob) error { return t.fetch(ctx, r) })
+		return p.withRestoreJob(ctx, job.ID, job.From, job.Mount, output, func(r *restoreJob) error { return job.fetch(ctx, r) })
 	case "publish":
-		return t.publish()
+		return job.publish()
 	}
 
-	// The command is "vacant".
-	hasFiles, err := p.Machine.HasFiles(ctx, t.target)
+	// The command is "vacant". It prints whether the target has no files, or has the download folder of an unfinished transfer.
+	hasFiles, err := p.Machine.HasFiles(ctx, job.target)
 	if err != nil {
 		return err
 	}
-	_, unfinished := p.Machine.Look(t.downloadFolder("/"))
+	_, unfinished := p.Machine.Look(job.downloadFolder("/"))
 	return json.NewEncoder(output).Encode(!hasFiles || unfinished)
 }
 
@@ -94,7 +95,7 @@ func (t *transferJob) compare(ctx context.Context) (backup.Gap, []string, error)
 
 	_, err := t.resticOnce(ctx, listing, "ls", "--json", "--no-lock", t.ID+":"+path.Join(backup.SourceFolder, t.From, t.Folder))
 	var failed *resticError
-	backupIsDamaged := exitedWith(err, 1) && errors.As(err, &failed) && slices.ContainsFunc(failed.last, damagePattern.MatchString)
+	backupIsDamaged := exitedWith(err, 1) && errors.As(err, &failed) && slices.ContainsFunc(failed.lastLines, damagePattern.MatchString)
 	if backupIsDamaged {
 		// Download everything. A listing stops at a damaged folder, whereas a restore continues and reports the folder.
 		return c.Gap, []string{"/"}, nil
@@ -178,10 +179,11 @@ func (t *transferJob) fetch(ctx context.Context, r *restoreJob) error {
 	return nil
 }
 
-// patterns returns the restic patterns that select paths, but exclude the file systems that are mounted below mountPoint.
+// patterns returns the restic patterns that select paths, but exclude the file systems that are mounted below mountPoint. restic lists
+// each byte of a name that is not valid UTF-8 as utf8.RuneError, so those become the wildcard "?".
 func (t *transferJob) patterns(mountPoint string, paths []string) (all []string) {
 	for _, file := range paths {
-		all = append(all, strings.ReplaceAll(escapePattern(path.Join("/", t.Folder, file)), string(utf8.RuneError), "?")) // see invalidName
+		all = append(all, strings.ReplaceAll(escapePattern(path.Join("/", t.Folder, file)), string(utf8.RuneError), "?"))
 	}
 	for _, other := range t.mountsBelow(mountPoint) {
 		all = append(all, "!"+escapePattern(path.Join("/", t.Folder, other)))

@@ -31,62 +31,62 @@ var savedLine = regexp.MustCompile(`(?m)^snapshot ([0-9a-f]+) saved$`)
 type uploadJob struct {
 	*Process
 	workload
-	folder   string // the folder that restic backs up
-	manifest backup.Manifest
-	status   backup.Status // the owner's new status, to be used if the upload succeeds
-	files    int           // number of files in the volumes
-	copied   bool          // cloning has given the files of a volume new inode numbers or ctimes
-	options  []string      // additional options for `restic backup`
+	folder         string // the folder that restic backs up
+	manifest       backup.Manifest
+	status         backup.Status // the owner's new status, to be used if the upload succeeds
+	fileCount      int           // number of files in the volumes
+	hasNewInodes   bool          // cloning has given the files of a volume new inode numbers or ctimes
+	excludeOptions []string      // the --exclude options for `restic backup`
 }
 
 // upload backs up the mounted clones and the server folders of a workload. It updates status if it succeeds, and also if restic fails but has saved
 // an incomplete snapshot.
-func (p *Process) upload(ctx context.Context, s workload, m backup.Manifest, status *backup.Status) (err error) {
-	p.markFailed(ctx, status)
+func (p *Process) upload(ctx context.Context, w workload, m backup.Manifest, status *backup.Status) (err error) {
+	p.tagFailedSnapshots(ctx, status)
 
-	u := &uploadJob{Process: p, workload: s, folder: path.Join(backup.SourceFolder, s.owner), manifest: m, status: *status}
-	u.manifest.Exclude, u.manifest.ExcludeCaches = s.Exclude, s.ExcludeCaches
+	u := &uploadJob{Process: p, workload: w, folder: path.Join(backup.SourceFolder, w.owner), manifest: m, status: *status}
+	u.manifest.Exclude, u.manifest.ExcludeCaches = w.Exclude, w.ExcludeCaches
 	u.status.Saved = []string{}
 	u.status.Folders = map[string]backup.Mounts{}
 
 	if err := u.addVolumes(ctx); err != nil {
 		return err
 	}
-	for _, source := range s.Folders {
+	for _, source := range w.Folders {
 		if err := u.addFolder(ctx, source, status.Folders[source]); err != nil {
 			return fmt.Errorf("could not back up folder %s: %w", source, err)
 		}
 	}
 
-	savedID, err := u.run(ctx)
+	savedID, err := u.runRestic(ctx)
 	switch {
 	case err == nil:
 		u.recordLoss(ctx, savedID)
 		*status = u.status
-	case savedID != "":
+	case savedID != "": // restic has failed, but has saved an incomplete snapshot
 		status.RecordFailure(savedID)
 		if !u.fileCountIsExact() { // without a file count, only a tag can show that the snapshot is incomplete
 			status.Unmarked = append(status.Unmarked, savedID)
-			p.markFailed(context.WithoutCancel(ctx), status)
+			p.tagFailedSnapshots(context.WithoutCancel(ctx), status)
 		}
 	}
 	return err
 }
 
-// markFailed adds failedTag to the snapshots in status.Unmarked, and removes them from that list. Snapshots that can't be tagged now stay in the
+// tagFailedSnapshots adds failedTag to the snapshots in status.Unmarked, and removes them from that list. Snapshots that can't be tagged now stay in the
 // list, and are retried before the next upload.
-func (p *Process) markFailed(ctx context.Context, status *backup.Status) {
+func (p *Process) tagFailedSnapshots(ctx context.Context, status *backup.Status) {
 	if len(status.Unmarked) == 0 {
 		return
 	}
-	all, err := p.list(ctx)
+	all, err := p.listBackups(ctx)
 	if err != nil {
 		return
 	}
 
 	status.Unmarked = slices.DeleteFunc(slices.Clone(status.Unmarked), func(id string) bool {
 		if !slices.ContainsFunc(all, func(s backup.Snapshot) bool { return s.ID == id && s.Complete }) {
-			return true
+			return true // the snapshot is gone, or already counts as incomplete
 		}
 		// On an append-only server, this creates the tagged copy, and then fails to delete the original.
 		_, err := p.restic(ctx, "tag", "--quiet", "--add", failedTag, id)
@@ -106,12 +106,12 @@ func (u *uploadJob) addVolumes(ctx context.Context) error {
 			return err
 		}
 
-		u.files += usage.Files
+		u.fileCount += usage.Files
 		u.manifest.Volumes[n].Bytes = usage.Bytes
-		// If even the oldest ctime is from this backup, the clone is a real copy (in a dir pool) or was shifted to another ID map.
-		u.copied = u.copied || (usage.Files > 0 && usage.Changed.After(u.status.Began))
+		// If even the oldest ctime is from this backup, the clone is a real copy (in a dir pool), or Incus has changed the owner IDs of its files.
+		u.hasNewInodes = u.hasNewInodes || (usage.Files > 0 && usage.Changed.After(u.status.Began))
 		u.status.Saved = append(u.status.Saved, backup.VolumeKey(v.Identity))
-		if u.owns(v.Identity) {
+		if u.ownsVolume(v.Identity) {
 			u.exclude(mountPath, u.ExcludedIn(v.Config[app.KeyVolume]))
 		}
 	}
@@ -127,11 +127,13 @@ func (u *uploadJob) addFolder(ctx context.Context, source string, previous backu
 	}
 	name := backup.FolderName(source)
 	mountPath := path.Join(u.folder, name)
-	if repository != "" && app.Within(repository, source) {
+	if repository != "" && app.Within(repository, source) { // don't back up the repository into itself
 		u.exclude(mountPath, []string{escapePattern(strings.TrimPrefix(path.Clean(repository), source+"/"))})
 	}
 
-	if err := u.selfHandle().MountFolder(ctx, backup.Sources{Scope: u.Scope, Shares: backup.SharesOf(u.services)}, source, mountPath, true); err != nil {
+	const readOnly = true
+	sources := backup.Sources{Scope: u.Scope, Shares: backup.SharesOf(u.services)} // needed if the folder is on a network share
+	if err := u.selfHandle().MountFolder(ctx, sources, source, mountPath, readOnly); err != nil {
 		return err
 	}
 	if err := u.Machine.CheckMounted(mountPath); err != nil {
@@ -169,8 +171,8 @@ func (u *uploadJob) addFolder(ctx context.Context, source string, previous backu
 
 	u.exclude(mountPath, u.ExcludedIn(source))
 	folder := backup.Folder{Path: source, Folder: name, Empty: len(current) == 0, Shared: source == u.Shared}
-	if folder.Shared {
-		folder.Volumes = u.sharedKeys()
+	if folder.Shared { // it is the stack's folder in the storage that all nodes share, with a subfolder for each volume
+		folder.Volumes = u.sharedVolumeKeys()
 	}
 	u.manifest.Folders = append(u.manifest.Folders, folder)
 	u.status.Saved = append(u.status.Saved, source)
@@ -178,9 +180,9 @@ func (u *uploadJob) addFolder(ctx context.Context, source string, previous backu
 	return nil
 }
 
-// sharedKeys returns the keys of the stack's volumes that are subfolders of its folder in shared storage.
-func (s workload) sharedKeys() (keys []string) {
-	for _, raw := range s.services {
+// sharedVolumeKeys returns the keys of the stack's volumes that are subfolders of its folder in shared storage.
+func (w workload) sharedVolumeKeys() (keys []string) {
+	for _, raw := range w.services {
 		for _, folder := range launcher.SharedFoldersOf(raw.Config) {
 			keys = append(keys, path.Base(folder))
 		}
@@ -191,7 +193,7 @@ func (s workload) sharedKeys() (keys []string) {
 // mountsInRepository substitutes for a missing backup.Status.Folders entry. If the folder source had files in the owner's latest complete backup, it
 // returns a placeholder for an unknown file system. Otherwise it returns nil.
 func (u *uploadJob) mountsInRepository(ctx context.Context, source string) (backup.Mounts, error) {
-	all, err := u.list(ctx)
+	all, err := u.listBackups(ctx)
 	at := slices.IndexFunc(all, func(s backup.Snapshot) bool { return s.Owner == u.owner && s.Complete })
 	if at < 0 {
 		return nil, err
@@ -218,46 +220,47 @@ func (u *uploadJob) exclude(folder string, patterns []string) {
 		if strings.HasSuffix("/"+pattern, "/**") { // in restic, a trailing "/**" would also match the folder itself
 			pattern = strings.TrimSuffix(pattern, "*")
 		}
-		u.options = append(u.options, "--exclude", escapePattern(folder)+"/"+pattern)
+		u.excludeOptions = append(u.excludeOptions, "--exclude", escapePattern(folder)+"/"+pattern)
 	}
 }
 
 // fileCountIsExact reports whether restic will read exactly the files that addVolumes has counted. That is not the case if anything is excluded, and
 // addFolder always adds exclusions.
 func (u *uploadJob) fileCountIsExact() bool {
-	return !u.ExcludeCaches && !slices.Contains(u.options, "--exclude")
+	return !u.ExcludeCaches && !slices.Contains(u.excludeOptions, "--exclude")
 }
 
-// run writes the manifest, runs `restic backup`, and returns the ID of the new snapshot. It can return an ID along with an error, because restic also
+// runRestic writes the manifest, runs `restic backup`, and returns the ID of the new snapshot. It can return an ID along with an error, because restic also
 // saves a snapshot if it could not read some files.
-func (u *uploadJob) run(ctx context.Context) (savedID string, err error) {
+func (u *uploadJob) runRestic(ctx context.Context) (savedID string, err error) {
 	text, err := json.MarshalIndent(u.manifest, "", "  ")
 	if err = errors.Join(err, u.Machine.Write(path.Join(u.folder, backup.ManifestFile), text)); err != nil {
 		return "", err
 	}
 
-	arguments := append([]string{"backup", u.folder, "--no-scan", "--host", u.owner}, u.options...)
+	arguments := append([]string{"backup", u.folder, "--no-scan", "--host", u.owner}, u.excludeOptions...)
 	if u.ExcludeCaches {
 		arguments = append(arguments, "--exclude-caches")
 	}
 	switch {
-	case !u.copied: // restic's normal change detection works
+	case !u.hasNewInodes: // restic's normal change detection works
 	case u.status.Began.Sub(u.status.Read).Abs() < fullReadInterval:
 		arguments = append(arguments, "--ignore-inode")
-	default:
+	default: // it is time to reread all files
 		arguments = append(arguments, "--force")
 		u.status.Read = u.status.Began
 	}
 
 	files := unknownCount
 	if u.fileCountIsExact() {
-		files = fmt.Sprint(u.files + 1) // plus one for the manifest
+		files = fmt.Sprint(u.fileCount + 1) // plus one for the manifest
 	}
 	for _, tag := range append(u.tagsOf(u.manifest, files), u.baselineTags(ctx)...) {
 		arguments = append(arguments, "--tag", tag)
 	}
-	if u.source != nil && u.source.Logs != "" {
-		size := u.sizeOfLogs(path.Join(u.folder, u.manifest.Volumes[0].Folder, u.source.Logs))
+	// Record the size of a database's write-ahead logs, so that the detection of data loss can leave them out.
+	if u.isCluster() && u.sourceSpec.Logs != "" {
+		size := u.sizeOfLogs(path.Join(u.folder, u.manifest.Volumes[0].Folder, u.sourceSpec.Logs))
 		arguments = append(arguments, "--tag", fmt.Sprint(logsTag, size))
 	}
 
