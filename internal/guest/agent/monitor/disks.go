@@ -40,15 +40,15 @@ const (
 // mountUsage is one measurement of a mount.
 type mountUsage struct {
 	mount.Space
-	disk string // identifies the underlying disk; mounts that fill up together have the same value
-	at   time.Time
+	diskID     string // identifies the underlying disk; mounts that fill up together have the same value
+	measuredAt time.Time
 }
 
 // diskState holds the latest measurement of an instance, and the schedule for the next one.
 type diskState struct {
-	spaces map[string]mountUsage // keyed by the mount's name; nil until a measurement has succeeded
-	config string                // identifies the instance's configuration; the state is reset when it changes
-	due    time.Time
+	usageByMount    map[string]mountUsage // keyed by the mount's name; nil until a measurement has succeeded
+	configHash      string                // identifies the instance's configuration; the state is reset when it changes
+	nextMeasurement time.Time
 	// backoff is the delay after a failed measurement. It grows, because each attempt to measure a dead NAS leaves a blocked thread behind.
 	backoff time.Duration
 }
@@ -69,18 +69,19 @@ func mountsOf(raw incus.Instance) map[string]writableMount {
 
 		at := path.Join("/", launcher.FinalPath(device["path"]))
 		volume, _, _ := strings.Cut(device["source"], "/")
-		switch folder, isFolder := app.ServerData(device); {
+		switch folder, isFolder := app.ServerData(device); { // isFolder: a folder of the server that may hold the user's data
 		case at == "/":
 			all[at] = writableMount{"the root disk of " + raw.Name, device["pool"]}
 		case device["pool"] != "":
 			all[at] = writableMount{"volume " + volume, device["pool"]}
 		case isFolder:
 			all[at] = writableMount{name: "the disk of " + folder}
-		case !app.IsHostPath(device):
+		case !app.IsHostPath(device): // neither a volume nor a path of the server, such as a tmpfs
 			all[at] = writableMount{name: raw.Name + "'s " + at}
 		}
 	}
 
+	// Network shares are not Incus devices. They are listed in the settings of the launcher, the provider's init process in the instance.
 	settings, _ := launcher.Parse(raw.Config[launcher.Key])
 	for _, share := range settings.Shares {
 		all[share.Path] = writableMount{name: "share " + share.String()}
@@ -106,13 +107,13 @@ func (m *Monitor) measure(ctx context.Context, raw incus.Instance, pools []resto
 		return nil, err
 	}
 
-	node := backup.Agent{Instance: raw}.Node()
+	node := backup.Agent{Instance: raw}.Node() // the instance's node, or "" on a standalone server
 	all := map[string]mountUsage{}
 	for mountPath, mounted := range mounts {
-		pool := slices.IndexFunc(pools, func(g restore.PoolUsage) bool { return g.Pool == mounted.pool && g.Node == node })
+		poolIndex := slices.IndexFunc(pools, func(g restore.PoolUsage) bool { return g.Pool == mounted.pool && g.Node == node })
 		// subpath is "" for the mount itself, or else the path of another file system that is mounted below it.
 		for subpath, space := range found[mountPath] {
-			isLimitedByPool := pool >= 0 && (subpath != "" || !hasOwnLimit(space, pools[pool].PoolSpace))
+			isLimitedByPool := poolIndex >= 0 && (subpath != "" || !hasOwnLimit(space, pools[poolIndex].PoolSpace))
 			if isLimitedByPool {
 				continue
 			}
@@ -121,11 +122,11 @@ func (m *Monitor) measure(ctx context.Context, raw incus.Instance, pools []resto
 			if node != "" {
 				name += " on node " + node
 			}
-			r := mountUsage{Space: space, disk: name, at: m.Clock.Now()}
-			if mounted.pool == "" && !space.HasQuota {
-				r.disk = fmt.Sprintf("%s %s %d", node, space.Device, space.Size)
+			usage := mountUsage{Space: space, diskID: name, measuredAt: m.Clock.Now()}
+			if mounted.pool == "" && !space.HasQuota { // it fills up together with all other mounts of the same file system
+				usage.diskID = fmt.Sprintf("%s %s %d", node, space.Device, space.Size)
 			}
-			all[name] = r
+			all[name] = usage
 		}
 	}
 	return all, nil
@@ -145,18 +146,20 @@ func (m *Monitor) measureDue(ctx context.Context, p project, pools []restore.Poo
 	all, known := p.activeContainers(), m.disks
 	m.disks = map[string]*diskState{}
 	for _, raw := range all {
-		config := raw.Config[app.KeySpec] + raw.Config[app.KeyInPlace]
-		m.disks[raw.Name] = &diskState{config: config}
-		if d := known[raw.Name]; d != nil && d.config == config {
+		config := raw.Config[app.KeySpec] + raw.Config[app.KeyInPlace] // two hashes that together cover the instance's settings
+		m.disks[raw.Name] = &diskState{configHash: config}
+		if d := known[raw.Name]; d != nil && d.configHash == config {
 			m.disks[raw.Name] = d
 		}
 	}
-	slices.SortStableFunc(all, func(a, b incus.Instance) int { return m.disks[a.Name].due.Compare(m.disks[b.Name].due) })
+	slices.SortStableFunc(all, func(a, b incus.Instance) int {
+		return m.disks[a.Name].nextMeasurement.Compare(m.disks[b.Name].nextMeasurement)
+	})
 
 	now := m.Clock.Now()
 	for _, raw := range all {
 		d := m.disks[raw.Name]
-		if now.Before(d.due) || m.Clock.Now().Sub(now) >= measureTimeout {
+		if now.Before(d.nextMeasurement) || m.Clock.Now().Sub(now) >= measureTimeout {
 			return
 		}
 		justStarted := now.Sub(raw.LastUsedAt) < minUptimeForMeasuring
@@ -168,7 +171,7 @@ func (m *Monitor) measureDue(ctx context.Context, p project, pools []restore.Poo
 		if err != nil {
 			m.Log.Printf("could not measure the disks of %s: %s", raw.Name, err)
 			d.backoff = min(max(2*d.backoff, Pause), time.Hour)
-			d.due = now.Add(d.backoff)
+			d.nextMeasurement = now.Add(d.backoff)
 			continue
 		}
 		d.record(spaces, now)
@@ -177,15 +180,16 @@ func (m *Monitor) measureDue(ctx context.Context, p project, pools []restore.Poo
 
 // record stores a successful measurement, and schedules the next one.
 func (d *diskState) record(spaces map[string]mountUsage, now time.Time) {
-	d.spaces = spaces
+	d.usageByMount = spaces
 	d.backoff = 0
-	d.due = now.Add(diskInterval)
+	d.nextMeasurement = now.Add(diskInterval)
 	if len(spaces) == 0 {
-		d.due = now.Add(poolOnlyInterval)
+		d.nextMeasurement = now.Add(poolOnlyInterval)
 	}
 }
 
-// checkDisks raises an alert for each disk that is nearly full. An open alert is not resolved while its instance can't be measured.
+// checkDisks raises an alert for each disk that is nearly full. An open alert is not resolved while its instance can't be measured: the
+// alert lists what it depends on as its scopes, and checkDisks marks those as unknown.
 func (m *Monitor) checkDisks(ctx context.Context, p project, pools []restore.PoolUsage, result pollResult) {
 	m.measureDue(ctx, p, pools)
 
@@ -194,25 +198,26 @@ func (m *Monitor) checkDisks(ctx context.Context, p project, pools []restore.Poo
 	latest := map[string]mountUsage{} // the newest measurement of each disk
 	for _, raw := range p.activeContainers() {
 		d, scope := m.disks[raw.Name], "disks of "+raw.Config[app.KeyApp]
-		if d.spaces == nil || !raw.Running() {
-			result.unknown[scope] = true
+		if d.usageByMount == nil || !raw.Running() {
+			result.unknownScopes[scope] = true
 			continue
 		}
 
-		for name, r := range d.spaces {
-			result.unknown[name] = result.unknown[name] || r.Device == ""
+		for name, usage := range d.usageByMount {
+			isUnresponsive := usage.Device == ""
+			result.unknownScopes[name] = result.unknownScopes[name] || isUnresponsive
 			scopes[name] = []string{name, scope, ownerScope(ownerOf(raw.Config)), scopeNodes}
-			mounts[r.disk] = append(mounts[r.disk], name)
-			if r.at.After(latest[r.disk].at) {
-				latest[r.disk] = r
+			mounts[usage.diskID] = append(mounts[usage.diskID], name)
+			if usage.measuredAt.After(latest[usage.diskID].measuredAt) {
+				latest[usage.diskID] = usage
 			}
 		}
 	}
 
-	for disk, r := range latest {
+	for disk, usage := range latest {
 		for _, name := range m.state.subjectsAmong(mounts[disk]) {
-			if m.isDiskFull(name, r.Space) {
-				result.alerts[name] = Alert{Kind: kindFull, Text: describeFull(name, r.Space), Scopes: scopes[name]}
+			if m.isDiskFull(name, usage.Space) {
+				result.alerts[name] = Alert{Kind: kindFull, Text: describeFull(name, usage.Space), Scopes: scopes[name]}
 			}
 		}
 	}
@@ -220,8 +225,8 @@ func (m *Monitor) checkDisks(ctx context.Context, p project, pools []restore.Poo
 
 // subjectsAmong chooses which of the mounts of one disk to raise alerts for, so that a full disk is reported only once. It returns the mounts that
 // already have an open alert, or else the alphabetically first mount.
-func (l *AlertState) subjectsAmong(mounts []string) []string {
-	open := slices.DeleteFunc(slices.Clone(mounts), func(name string) bool { return l.Open[name].Kind != kindFull })
+func (s *AlertState) subjectsAmong(mounts []string) []string {
+	open := slices.DeleteFunc(slices.Clone(mounts), func(name string) bool { return s.Open[name].Kind != kindFull })
 	if len(open) > 0 {
 		return open
 	}
@@ -241,7 +246,7 @@ func (m *Monitor) isDiskFull(name string, space mount.Space) bool {
 }
 
 func describeFull(name string, space mount.Space) string {
-	if space.FilePercent == space.Percent() {
+	if space.FilePercent == space.Percent() { // the inodes are at least as scarce as the bytes
 		return fmt.Sprintf("%s has %d%% of the files that it can take", name, space.FilePercent)
 	}
 	return fmt.Sprintf("%s is %d%% full, with %s free", name, space.Percent(), humanize.IBytes(space.Free))
@@ -262,10 +267,10 @@ func (m *Monitor) diskLines(ctx context.Context, p project, pools []restore.Pool
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if r := all[name]; r.Device == "" {
+		if usage := all[name]; usage.Device == "" { // the file system did not respond
 			lines = append(lines, name+": unknown")
-		} else if r.Size > 0 {
-			lines = append(lines, fmt.Sprintf("%s: %d%% used", name, r.Percent()))
+		} else if usage.Size > 0 {
+			lines = append(lines, fmt.Sprintf("%s: %d%% used", name, usage.Percent()))
 		}
 	}
 	return lines

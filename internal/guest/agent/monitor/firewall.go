@@ -11,12 +11,12 @@ import (
 func (m *Monitor) checkFirewall(ctx context.Context, p project, result pollResult) {
 	const scope = "(firewall)"
 	lost, err := nftables.Find(ctx, m.Incus, p.Instances)
-	result.unknown[scope] = err != nil
+	result.unknownScopes[scope] = err != nil // an alert is not resolved while one of its scopes is unknown
 
 	// An apply removes and adds rules, so ignore the missing rules of an owner that is locked.
 	lost = slices.DeleteFunc(lost, func(l nftables.Loss) bool {
 		isChanging := l.Owner != "" && m.isLocked(ctx, l.Owner)
-		result.unknown[scope] = result.unknown[scope] || isChanging
+		result.unknownScopes[scope] = result.unknownScopes[scope] || isChanging
 		return isChanging
 	})
 	if len(lost) > 0 {

@@ -28,17 +28,17 @@ func (m *Monitor) Greet(ctx context.Context) {
 	}
 	for _, to := range m.receivers {
 		m.refreshAddresses(ctx, to)
-		m.greet(ctx, to)
+		m.ensureGreeted(ctx, to)
 	}
 	m.saveState(ctx)
 }
 
-// greet sends a greeting to a receiver unless it has already received one, and reports whether the receiver has been greeted.
-func (m *Monitor) greet(ctx context.Context, to receiver) bool {
+// ensureGreeted sends a greeting to a receiver unless it has already received one, and reports whether the receiver has been greeted.
+func (m *Monitor) ensureGreeted(ctx context.Context, to receiver) bool {
 	box := m.state.outbox(to.argument())
 	if !box.Greeted {
 		text := fmt.Sprintf("%s from monitor %s. Its reports will arrive here.", Greeting, m.Settings.Name)
-		m.send(ctx, to, message{text: text, title: titleHello, allWell: len(m.state.Open) == 0}, 0)
+		m.send(ctx, to, message{text: text, title: titleHello, isAllClear: len(m.state.Open) == 0}, noReports)
 	}
 	return box.Greeted
 }

@@ -54,13 +54,13 @@ type Row struct {
 func Inspect(ctx context.Context, server *incus.Client, checker redundancy.Checker, lockProject string, apps ...string) (Overview, error) {
 	settings := backup.Settings{Project: server.Project(), LockProject: lockProject}
 	m := New(backup.Secrets{Settings: settings}, Env{Incus: server, Clock: retry.SystemClock{}, Log: log.New(io.Discard, "", 0), Checker: checker})
-	m.state = AlertStateOf(nil)
+	m.state = AlertStateOf(nil) // an empty state, with no open alerts
 	p, err := m.readProject(ctx)
 	if err != nil {
 		return Overview{}, err
 	}
 
-	result := pollResult{alerts: map[string]Alert{}, unknown: map[string]bool{}}
+	result := pollResult{alerts: map[string]Alert{}, unknownScopes: map[string]bool{}}
 	if len(apps) > 0 {
 		p = p.restrictTo(apps)
 		m.probePages(ctx, p)
@@ -78,7 +78,7 @@ func Inspect(ctx context.Context, server *incus.Client, checker redundancy.Check
 		overview.Networks = m.checkNetworks(ctx, p, result)
 	}
 	crashes := m.findCrashes(ctx, p)
-	m.checkOnce(ctx, p)
+	m.runExternalChecksOnce(ctx, p)
 
 	for _, owner := range slices.Sorted(maps.Keys(p.apps)) {
 		m.checkOwner(ctx, p, owner, result)
@@ -86,7 +86,7 @@ func Inspect(ctx context.Context, server *incus.Client, checker redundancy.Check
 		for _, inst := range p.replicasOf(owner) {
 			row := shared.withInstance(inst)
 			row.Health = m.statusOf(ctx, p, inst)
-			member := m.checks[inst.Tags.App].cluster.Members[inst.Name]
+			member := m.checkResults[inst.Tags.App].cluster.Members[inst.Name]
 			row.Role, row.Lag = member.Role, member.Lag
 
 			switch {
@@ -116,8 +116,8 @@ func Inspect(ctx context.Context, server *incus.Client, checker redundancy.Check
 			overview.Problems = append(overview.Problems, cmp.Or(alert.details, alert.Text))
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(m.checks)) {
-		for _, w := range m.checks[name].cluster.Warnings {
+	for _, name := range slices.Sorted(maps.Keys(m.checkResults)) {
+		for _, w := range m.checkResults[name].cluster.Warnings {
 			overview.Problems = append(overview.Problems, name+": "+strings.TrimSuffix(w.Text, "."))
 		}
 	}
@@ -131,8 +131,8 @@ const checkOutputLimit = 400
 // checkOutput returns the output of an instance's failed health check. It is only for Inspect: the monitor never sends this output to a receiver,
 // because it may contain a secret.
 func (m *Monitor) checkOutput(ctx context.Context, p project, i *inventory.Instance) string {
-	output := m.instances().Health(ctx, p.instance(i.Name)).Output
-	if needsProbe(i) {
+	output := m.instanceClient().Health(ctx, p.instance(i.Name)).Output
+	if needsExternalCheck(i) {
 		output = m.Checker.Probe(ctx, i).Output
 	}
 	return mask.Shorten(strings.TrimSpace(mask.Plain(output)), checkOutputLimit)
@@ -211,7 +211,7 @@ func (m *Monitor) findCrashes(ctx context.Context, p project) map[string]bool {
 
 // ownerRow returns a Row with the fields that all replicas of an owner share.
 func (p project) ownerRow(owner string) Row {
-	names := p.backups()[owner]
+	names := p.backupNamesByOwner()[owner]
 	if len(names) == 0 {
 		return Row{Name: owner}
 	}

@@ -54,21 +54,21 @@ type Monitor struct {
 	Env
 	receivers []receiver
 
-	state  *AlertState             // nil until loadState has read it from the monitor's instance
-	saved  string                  // the encoded state that was last read or written
-	starts map[string]startHistory // keyed by the replica's subject; see subjectOf
-	exits  map[string]exitResult   // keyed by instance name
-	pages  map[string]*pageState   // keyed by instance name
-	disks  map[string]*diskState   // keyed by instance name
+	state      *AlertState             // nil until loadState has read it from the monitor's instance
+	savedState string                  // the encoded state that was last read or written
+	starts     map[string]startHistory // keyed by the replica's alert subject, such as "replica 0 of web"
+	exits      map[string]exitResult   // keyed by instance name
+	pages      map[string]*pageState   // keyed by instance name
+	disks      map[string]*diskState   // keyed by instance name
 
-	checks       map[string]checkResult // keyed by App name
-	probeRetries int                    // see the constant; 1 for commands that check only once
+	checkResults     map[string]checkResult // keyed by App name
+	failureThreshold int                    // how many failed external checks in a row make an instance unhealthy
 
 	// wasUnhealthy holds the instances that have failed a health check and have not passed one since.
 	wasUnhealthy map[string]bool
 
-	// launched maps an instance to its start time once its program is known to be running, rather than waiting for a device or a share.
-	launched map[string]time.Time
+	// launchedAt maps an instance to its start time once its program is known to be running, rather than waiting for a device or a share.
+	launchedAt map[string]time.Time
 }
 
 // New returns a Monitor for the given settings and secrets.
@@ -77,9 +77,9 @@ func New(secrets backup.Secrets, env Env) *Monitor {
 		env.Checker = NewChecker(env.Incus, env.Clock)
 	}
 	return &Monitor{
-		checks: map[string]checkResult{}, probeRetries: probeRetries,
+		checkResults: map[string]checkResult{}, failureThreshold: defaultFailureThreshold,
 		Secrets: secrets, Env: env, receivers: receiversOf(secrets),
-		starts: map[string]startHistory{}, exits: map[string]exitResult{}, launched: map[string]time.Time{}, wasUnhealthy: map[string]bool{},
+		starts: map[string]startHistory{}, exits: map[string]exitResult{}, launchedAt: map[string]time.Time{}, wasUnhealthy: map[string]bool{},
 	}
 }
 
@@ -111,7 +111,7 @@ func (m *Monitor) Round(ctx context.Context) {
 	defer stop()
 	result := m.poll(pollCtx)
 	if pollCtx.Err() != nil {
-		result.unknown[scopeEverything] = true
+		result.unknownScopes[scopeEverything] = true
 	}
 	if ctx.Err() != nil || m.state == nil { // without the stored state, the monitor would repeat reports that it has already sent
 		return
@@ -138,7 +138,7 @@ func (m *Monitor) loadState(self incus.Instance) {
 		return
 	}
 
-	m.saved = self.Config[stateKey]
+	m.savedState = self.Config[stateKey]
 	m.state = AlertStateOf(self.Config)
 
 	// Drop the outboxes of receivers that are no longer configured.
@@ -156,7 +156,8 @@ func (m *Monitor) loadState(self incus.Instance) {
 		}
 	}
 
-	// If a URL has changed, forget everything about the old URL except the pending reports. NewTo ensures that this happens only once.
+	// m.NewURLs names the receivers whose URL differs from the previous monitor's. Forget everything about the old URL except the pending reports. To
+	// do so only once, and not after each restart, record this monitor instance in the outbox, by the fingerprint of its certificate.
 	for _, argument := range m.NewURLs {
 		if box := m.state.outbox(argument); box.NewTo != m.Settings.Certificate {
 			*box = Outbox{Reports: box.Reports, NewTo: m.Settings.Certificate}
@@ -168,20 +169,20 @@ func (m *Monitor) loadState(self incus.Instance) {
 // storage pool is full. After an error, the next call tries again.
 func (m *Monitor) saveState(ctx context.Context) {
 	text := m.state.encode()
-	if text == m.saved {
+	if text == m.savedState {
 		return
 	}
 
 	ctx, stop := context.WithTimeout(ctx, Pause)
 	defer stop()
-	if m.instances().Tag(ctx, m.Settings.Instance, Description(m.Settings.Name), map[string]string{stateKey: text}) == nil {
-		m.saved = text
+	if m.instanceClient().Tag(ctx, m.Settings.Instance, Description(m.Settings.Name), map[string]string{stateKey: text}) == nil {
+		m.savedState = text
 	}
 }
 
 // Description returns the Incus description for the instance of the monitor with the given name.
 func Description(name string) string { return "monitor " + name }
 
-func (m *Monitor) instances() *instance.Client {
+func (m *Monitor) instanceClient() *instance.Client {
 	return &instance.Client{Incus: m.Incus, Clock: m.Clock, Log: func(context.Context, string, map[string]any) {}}
 }

@@ -19,7 +19,7 @@ import (
 func (m *Monitor) checkNetworks(ctx context.Context, p project, result pollResult) []addresses.Use {
 	const scope = "(networks)"
 	uses, err := addresses.ReadUses(ctx, m.Incus, p.Instances)
-	result.unknown[scope] = err != nil
+	result.unknownScopes[scope] = err != nil // an alert is not resolved while one of its scopes is unknown
 
 	for _, use := range uses {
 		subject, owner := "network "+use.Name, app.NetworkOwner(use.Name)
@@ -30,7 +30,7 @@ func (m *Monitor) checkNetworks(ctx context.Context, p project, result pollResul
 
 		for _, node := range p.nodesWithoutLink(use.Name) {
 			if m.isLocked(ctx, owner) {
-				result.unknown[ownerScope(owner)] = true
+				result.unknownScopes[ownerScope(owner)] = true
 				continue
 			}
 			text := fmt.Sprintf("%s has no link on node %s. Run `terraform apply`", subject, node)

@@ -18,14 +18,14 @@ import (
 
 // pageState tracks the pages of one instance since an apply last recorded them.
 type pageState struct {
-	record   string                // the value of the tag app.KeyPages from which this state was created
-	baseline page.Pages            // the latest acceptable response of each port
-	ports    *sockets.Ports        // the instance's open ports when they were last read; nil if never
-	faults   []verdict.Finding     // the problems found by the latest probe
-	probe    *page.BackgroundProbe // the probe in progress, or nil
+	recordedTag string                // the pages as an apply has encoded them in the instance's tag app.KeyPages
+	baseline    page.Pages            // the latest acceptable response of each port
+	ports       *sockets.Ports        // the instance's open ports when they were last read; nil if never
+	faults      []verdict.Finding     // the problems found by the latest probe
+	probe       *page.BackgroundProbe // the probe in progress, or nil
 
-	start time.Time // the latest start of any instance of the owner, as of the last probe
-	due   time.Time // when to probe next; zero means now
+	ownerStart time.Time // the latest start of any instance of the owner, as of the last probe
+	nextProbe  time.Time // when to probe next; zero means now
 
 	// backends is used if the instance is a reverse proxy. It lists the instances of other owners that were running when the proxy's page last
 	// worked, and is nil until then.
@@ -35,56 +35,60 @@ type pageState struct {
 // newPageState creates the state from the pages that an apply has recorded. alertPort is the port of the instance's open alert, or 0. That alert
 // stays open even if the apply has recorded the broken page as the new baseline.
 func newPageState(i *inventory.Instance, alertPort int) *pageState {
-	v := &pageState{record: i.Config[app.KeyPages]}
-	recorded := page.Parse(v.record)
-	v.baseline = slices.Clone(recorded)
+	s := &pageState{recordedTag: i.Config[app.KeyPages]}
+	recorded := page.Parse(s.recordedTag)
+	s.baseline = slices.Clone(recorded)
 	for n, p := range recorded {
+		// On returns the zero Page if the port is not among the broken ones.
 		if p.Port == alertPort && recorded.Broken().On(p.Port).Port != 0 {
-			v.baseline[n].Status = http.StatusFound // stands for any working response; all we know is that the page used to work
+			s.baseline[n].Status = http.StatusFound // stands for any working response; all we know is that the page used to work
 		}
 	}
 
-	v.faults = verdict.Of(v.evidence(recorded)).Faults
-	return v
+	s.faults = verdict.Of(s.evidence(recorded)).Faults
+	return s
 }
 
-// evidence pairs new responses with the baseline, as input for package verdict. Every port whose page worked is required to stay open, because only a
-// new version may legitimately close a port.
-func (v *pageState) evidence(responses page.Pages) verdict.Evidence {
-	before := slices.Clone(v.baseline)
+// evidence pairs new responses with the baseline, as input for package verdict, which decides whether a page is broken. Every port whose page worked
+// is required to stay open, because only a new version may legitimately close a port.
+func (s *pageState) evidence(responses page.Pages) verdict.Evidence {
+	before := slices.Clone(s.baseline)
 	for n, was := range before {
 		before[n].NeedsTCP = was.NeedsTCP || was.Works()
 	}
-	return verdict.Evidence{Before: before, Answers: responses, Open: v.ports}
+	return verdict.Evidence{Before: before, Answers: responses, Open: s.ports}
 }
 
 // updateBaseline makes the responses of a finished probe the new baseline, except for ports that failed or stopped working.
-func (v *pageState) updateBaseline(responses page.Pages, failed []verdict.Finding) {
-	for n, was := range v.baseline {
+func (s *pageState) updateBaseline(responses page.Pages, failed []verdict.Finding) {
+	for n, was := range s.baseline {
 		now := responses.On(was.Port)
 		isFaulty := slices.ContainsFunc(failed, func(f verdict.Finding) bool { return f.Port == was.Port })
-		if now.Port != 0 && !isFaulty && (now.Works() || !was.Works()) {
-			v.baseline[n] = now
+		wasProbed := now.Port != 0
+		if wasProbed && !isFaulty && (now.Works() || !was.Works()) {
+			s.baseline[n] = now
 		}
 	}
 }
 
 // downBackends returns the stacks and Apps that are down and may therefore be the cause of a reverse proxy's error response. They have their own
-// alerts, so the proxy needs none. While the proxy's page works, downBackends updates v.backends instead.
-func (v *pageState) downBackends(p project, i *inventory.Instance, e verdict.Evidence, now time.Time) []string {
-	if !slices.ContainsFunc(e.Answers, func(p page.Page) bool { return p.Proxy != page.NoProxy }) {
+// alerts, so the proxy needs none. While the proxy's page works, downBackends updates s.backends instead.
+func (s *pageState) downBackends(p project, i *inventory.Instance, e verdict.Evidence, now time.Time) []string {
+	isProxy := slices.ContainsFunc(e.Answers, func(p page.Page) bool { return p.Proxy != page.NoProxy })
+	if !isProxy {
 		return nil
 	}
 
 	others := p.Where(func(raw incus.Instance) bool {
 		return ownerOf(raw.Config) != ownerOf(i.Config) && !isHelper(raw.Config)
 	})
+	warmUpStart := now.Add(-warmUpTime) // an instance that started after this time still counts as down
 	switch {
-	case !e.NeedsDown():
-		v.backends = slices.DeleteFunc(others, func(raw incus.Instance) bool { return !raw.Running() })
+	case !e.NeedsDown(): // no port has an error that a backend could have caused
+		s.backends = slices.DeleteFunc(others, func(raw incus.Instance) bool { return !raw.Running() })
 		return nil
-	case v.backends == nil:
-		return p.Down(others, now.Add(-warmUp))
+	case s.backends == nil: // the page has not worked yet, so any other workload may be a backend
+		return p.Down(others, warmUpStart)
 	}
-	return p.Down(v.backends, now.Add(-warmUp))
+	return p.Down(s.backends, warmUpStart)
 }

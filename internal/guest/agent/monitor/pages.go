@@ -30,8 +30,8 @@ const (
 	// pageWait is how long a poll waits for one instance's probe, and allPagesWait how long for all probes together. A slower probe continues in the
 	// background for up to pageProbeTimeout.
 	pageWait, allPagesWait, pageProbeTimeout = 10 * time.Second, 15 * time.Second, 10 * time.Minute
-	// warmUp is how long an instance may take after its start to serve its page.
-	warmUp = time.Minute
+	// warmUpTime is how long an instance may take after its start to serve its page.
+	warmUpTime = time.Minute
 	// maxParallelProbes is how many stacks and Apps are probed at the same time.
 	maxParallelProbes = 4
 )
@@ -45,9 +45,9 @@ func (m *Monitor) probePages(ctx context.Context, p project) {
 	previous := m.pages
 	m.pages = map[string]*pageState{}
 	for _, apps := range p.apps {
-		for _, i := range withPages(apps) {
+		for _, i := range instancesWithPages(apps) {
 			state := previous[i.Name]
-			if record := i.Config[app.KeyPages]; state == nil || state.record != record {
+			if record := i.Config[app.KeyPages]; state == nil || state.recordedTag != record {
 				state = newPageState(i, m.state.Open[subjectOf(i)].Port)
 			}
 			m.pages[i.Name] = state
@@ -70,14 +70,16 @@ func (m *Monitor) probePages(ctx context.Context, p project) {
 // restarted. No probe starts during an apply, which probes the pages itself.
 func (m *Monitor) probeOwner(ctx context.Context, p project, owner string) {
 	apps := p.apps[owner]
-	start := latestStart(apps)
+	ownerStart := latestStart(apps)
 	var due []*inventory.Instance
-	for _, i := range withPages(apps) {
+	for _, i := range instancesWithPages(apps) {
 		state := m.pages[i.Name]
-		if state.probe != nil && !m.collectProbe(ctx, p, i, state, 0) {
+		const noWait = 0
+		if state.probe != nil && !m.collectProbe(ctx, p, i, state, noWait) { // the probe from an earlier poll is still running
 			return
 		}
-		if i.Running() && (!m.Clock.Now().Before(state.due) || !state.start.Equal(start)) {
+		hasOwnerRestarted := !state.ownerStart.Equal(ownerStart)
+		if i.Running() && (!m.Clock.Now().Before(state.nextProbe) || hasOwnerRestarted) {
 			due = append(due, i)
 		}
 	}
@@ -90,7 +92,7 @@ func (m *Monitor) probeOwner(ctx context.Context, p project, owner string) {
 		if !m.startProbe(ctx, i, state) {
 			continue
 		}
-		state.start = start
+		state.ownerStart = ownerStart
 		if !m.collectProbe(ctx, p, i, state, pageWait) {
 			return
 		}
@@ -108,9 +110,9 @@ func latestStart(apps []inventory.App) (start time.Time) {
 	return start
 }
 
-// withPages returns the active instances of an owner's Apps that have recorded pages. It returns none if the user has stopped one of the Apps,
+// instancesWithPages returns the active instances of an owner's Apps that have recorded pages. It returns none if the user has stopped one of the Apps,
 // because any page of a stack may depend on that service.
-func withPages(apps []inventory.App) (all []*inventory.Instance) {
+func instancesWithPages(apps []inventory.App) (all []*inventory.Instance) {
 	if slices.ContainsFunc(apps, inventory.App.Halted) {
 		return nil
 	}
@@ -149,6 +151,7 @@ func (m *Monitor) startProbe(ctx context.Context, i *inventory.Instance, state *
 // schedules the next probe.
 func (m *Monitor) collectProbe(ctx context.Context, p project, i *inventory.Instance, state *pageState, timeout time.Duration) (isOver bool) {
 	responses, isOver := state.probe.Wait(ctx, timeout)
+	// A working page proves that its port is open. If a required port has no such proof, read the instance's open ports.
 	if !responses.Cover(state.baseline.Required()) {
 		if open, err := sockets.Open(ctx, m.Incus, i.Name); err == nil {
 			state.ports = &open
@@ -164,14 +167,15 @@ func (m *Monitor) collectProbe(ctx context.Context, p project, i *inventory.Inst
 	}
 
 	state.probe = nil
-	state.updateBaseline(responses, append(found.Unjudged, found.Faults...))
+	excused := found.Unjudged // failures that raise no alert, because a backend that is down may have caused them
+	state.updateBaseline(responses, append(excused, found.Faults...))
 	switch isReported := m.state.Open[subjectOf(i)].Kind == kindBrokenPage; {
 	case len(state.faults) == 0:
-		state.due = m.Clock.Now().Add(pageInterval)
+		state.nextProbe = m.Clock.Now().Add(pageInterval)
 	case isReported:
-		state.due = m.Clock.Now().Add(brokenPageInterval)
+		state.nextProbe = m.Clock.Now().Add(brokenPageInterval)
 	default:
-		state.due = time.Time{}
+		state.nextProbe = time.Time{} // broken but not reported yet, so probe again in the next poll
 	}
 	return true
 }
@@ -186,9 +190,9 @@ func (m *Monitor) recordHealth(p project, i *inventory.Instance, status launcher
 	}
 
 	delete(m.wasUnhealthy, i.Name)
-	for _, other := range withPages(p.apps[ownerOf(i.Config)]) {
-		if v := m.pages[other.Name]; v != nil {
-			v.due = time.Time{}
+	for _, other := range instancesWithPages(p.apps[ownerOf(i.Config)]) {
+		if state := m.pages[other.Name]; state != nil {
+			state.nextProbe = time.Time{}
 		}
 	}
 }
@@ -211,14 +215,14 @@ func (m *Monitor) dial(i *inventory.Instance) page.Dial {
 
 // pageAlert returns the alert for a broken page or port of an instance, or the zero Alert if there is none.
 func (m *Monitor) pageAlert(i *inventory.Instance) Alert {
-	v := m.pages[i.Name]
-	if v == nil || len(v.faults) == 0 {
+	state := m.pages[i.Name]
+	if state == nil || len(state.faults) == 0 {
 		return Alert{}
 	}
 
-	alert := Alert{Kind: kindBrokenPage, Text: i.Name + ": " + v.faults[0].Text, Port: v.faults[0].Port, grace: pageGrace}
-	if m.Clock.Now().Sub(i.LastStart) < warmUp {
-		alert.grace = warmUp
+	alert := Alert{Kind: kindBrokenPage, Text: i.Name + ": " + state.faults[0].Text, Port: state.faults[0].Port, grace: pageGrace}
+	if m.Clock.Now().Sub(i.LastStart) < warmUpTime {
+		alert.grace = warmUpTime
 	}
 	return alert
 }

@@ -40,9 +40,9 @@ const (
 // pollResult holds the findings of one poll.
 type pollResult struct {
 	alerts map[string]Alert // keyed by subject
-	// unknown is true for each scope whose state the poll could not determine. A scope is a name for something that alerts depend on (see
-	// Alert.Scopes). An open alert is not resolved while one of its scopes is unknown.
-	unknown map[string]bool
+	// unknownScopes is true for each scope whose state the poll could not determine. A scope is a name for something that alerts depend on,
+	// such as an instance. An open alert is not resolved while one of its scopes is unknown.
+	unknownScopes map[string]bool
 }
 
 // Scopes that many alerts share. Most other scopes are instance names or results of ownerScope.
@@ -52,11 +52,13 @@ const (
 	scopePools      = "(pools)"
 )
 
-func ownerScope(name string) string { return "owner " + name }
+const ownerScopePrefix = "owner "
+
+func ownerScope(name string) string { return ownerScopePrefix + name }
 
 // isInconclusive reports whether the poll can't tell if the problem behind an alert still exists.
-func (s pollResult) isInconclusive(alert Alert) bool {
-	return s.unknown[scopeEverything] || slices.ContainsFunc(alert.Scopes, func(scope string) bool { return s.unknown[scope] })
+func (r pollResult) isInconclusive(alert Alert) bool {
+	return r.unknownScopes[scopeEverything] || slices.ContainsFunc(alert.Scopes, func(scope string) bool { return r.unknownScopes[scope] })
 }
 
 // project is the state of the Incus project at one moment, with its instances grouped into Apps.
@@ -81,6 +83,7 @@ func (m *Monitor) readProject(ctx context.Context) (p project, err error) {
 
 	p.apps = map[string][]inventory.App{}
 	reader := inventory.Reader{Incus: m.Incus, Clock: m.Clock, States: inventory.NoStates, Known: p.Project}
+	// Read each App once. Skip the instances that belong to no App (""), and the monitor itself.
 	isRead := map[string]bool{"": true, m.Settings.Instance: true}
 	for _, raw := range p.Instances {
 		name := raw.Config[app.KeyApp]
@@ -90,7 +93,7 @@ func (m *Monitor) readProject(ctx context.Context) (p project, err error) {
 		isRead[name] = true
 
 		a, err := reader.List(ctx, name)
-		if err != nil && !errors.Is(err, app.ErrNewerFormat) {
+		if err != nil && !errors.Is(err, app.ErrNewerFormat) { // an App that a later release of the provider has written is still monitored
 			return p, err
 		}
 		owner := ownerOf(raw.Config)
@@ -109,6 +112,7 @@ func ownerOf(config map[string]string) string {
 	if json.Unmarshal([]byte(config[app.KeyDockerSocket]), &agent) == nil {
 		return "docker-socket." + agent.Name
 	}
+	// Its stack, or the stack or network that it connects across nodes as a link, or else its App.
 	return cmp.Or(app.OwnerOf(config), config[app.KeyLinkOf], config[app.KeyApp])
 }
 
@@ -119,19 +123,19 @@ func (p project) instance(name string) incus.Instance {
 
 // poll runs all checks once. It returns no error, because an Incus server that doesn't respond is itself an alert.
 func (m *Monitor) poll(ctx context.Context) pollResult {
-	result := pollResult{alerts: map[string]Alert{}, unknown: map[string]bool{}}
+	result := pollResult{alerts: map[string]Alert{}, unknownScopes: map[string]bool{}}
 	p, err := m.readProject(ctx)
 	if err != nil {
 		m.Log.Print(err)
-		result.unknown[scopeEverything] = true
+		result.unknownScopes[scopeEverything] = true
 		result.alerts["incus"] = Alert{Kind: kindIncusDown, Text: "Incus doesn't answer", grace: incusDownGrace}
 		return result
 	}
 	m.loadState(p.self)
 
 	for _, raw := range p.Instances {
-		result.unknown[raw.Name] = raw.Unreachable()
-		result.unknown[scopeNodes] = result.unknown[scopeNodes] || raw.Unreachable()
+		result.unknownScopes[raw.Name] = raw.Unreachable()
+		result.unknownScopes[scopeNodes] = result.unknownScopes[scopeNodes] || raw.Unreachable()
 	}
 
 	p.nodes = m.checkNodes(ctx, p, result)
@@ -143,18 +147,18 @@ func (m *Monitor) poll(ctx context.Context) pollResult {
 	m.checkFirewall(ctx, p, result)
 	m.checkDockerSockets(ctx, p, result)
 	m.probePages(ctx, p)
-	m.runChecks(ctx, p, checkBudget)
+	m.runExternalChecks(ctx, p, checkBudget)
 	for owner := range p.apps {
 		m.checkOwner(ctx, p, owner, result)
 	}
-	m.mergeCrowding(result)
+	m.mergeCrowdedAlerts(result)
 
 	// Don't resolve an alert while its owner is locked. During `terraform apply -replace`, the owner briefly has no instance at all, so the checks
 	// above don't see it.
 	for _, alert := range m.state.Open {
 		for _, scope := range alert.Scopes {
-			if owner, is := strings.CutPrefix(scope, ownerScope("")); is && !result.unknown[scope] {
-				result.unknown[scope] = m.isLocked(ctx, owner)
+			if owner, isOwner := strings.CutPrefix(scope, ownerScopePrefix); isOwner && !result.unknownScopes[scope] {
+				result.unknownScopes[scope] = m.isLocked(ctx, owner)
 			}
 		}
 	}
@@ -172,7 +176,7 @@ func (m *Monitor) isLocked(ctx context.Context, owner string) bool {
 func (m *Monitor) checkNodes(ctx context.Context, p project, result pollResult) map[string]app.NodeStatus {
 	const scope = "(cluster)"
 	all, err := fleet.Read(ctx, m.Incus)
-	result.unknown[scope] = err != nil
+	result.unknownScopes[scope] = err != nil
 	if all.Mode != fleet.Cluster {
 		return nil
 	}
@@ -214,7 +218,7 @@ func (m *Monitor) checkPools(ctx context.Context, pools []restore.PoolUsage, res
 	for _, pool := range pools {
 		switch open, isOpen := m.state.Open[pool.Name()]; {
 		case !m.isFull(pool.Name(), pool.Percent()):
-		case isOpen:
+		case isOpen: // keep the alert as it was reported
 			result.alerts[pool.Name()] = open
 		default:
 			result.alerts[pool.Name()] = Alert{Kind: kindFull, Text: pool.Describe(ctx, m.Incus), Scopes: []string{scopePools, scopeNodes}}
@@ -226,7 +230,8 @@ func (m *Monitor) checkPools(ctx context.Context, pools []restore.PoolUsage, res
 func (m *Monitor) readPoolUsage(ctx context.Context, p project, result pollResult) (all []restore.PoolUsage) {
 	isRead := map[inventory.Location]bool{}
 	for _, raw := range p.Instances {
-		for _, location := range restore.PoolsOf(raw.ExpandedDevices, backup.Agent{Instance: raw}.Node()) {
+		node := backup.Agent{Instance: raw}.Node() // the instance's node, or "" on a standalone server
+		for _, location := range restore.PoolsOf(raw.ExpandedDevices, node) {
 			if isRead[location] {
 				continue
 			}
@@ -234,7 +239,7 @@ func (m *Monitor) readPoolUsage(ctx context.Context, p project, result pollResul
 
 			usage, err := restore.ReadPoolUsage(ctx, m.Incus, location)
 			if err != nil {
-				result.unknown[scopePools] = true
+				result.unknownScopes[scopePools] = true
 				continue
 			}
 			all = append(all, usage)
@@ -246,12 +251,14 @@ func (m *Monitor) readPoolUsage(ctx context.Context, p project, result pollResul
 // checkBackups raises an alert for each owner whose backup has a warning, such as a failed run. The alert leaves out the cause, which may contain
 // file names.
 func (m *Monitor) checkBackups(p project, result pollResult) {
-	for owner, names := range p.backups() {
+	for owner, names := range p.backupNamesByOwner() {
 		for _, name := range names {
 			agents, _ := backup.AgentsIn(p.Project, nil, name) // an agent of a later release counts as missing
-			scopes := []string{ownerScope("backup." + name), scopeNodes}
-			if _, err := agents.On(""); err != nil && len(agents) > 0 { // no agent is running, which has its own alert
-				result.unknown[scopes[0]] = true
+			agentScope := ownerScope("backup." + name)
+			scopes := []string{agentScope, scopeNodes}
+			const anyNode = ""
+			if _, err := agents.On(anyNode); err != nil && len(agents) > 0 { // no agent is running, which has its own alert
+				result.unknownScopes[agentScope] = true
 				continue
 			}
 
@@ -272,8 +279,8 @@ func (p project) mayBeOnOfflineNode(owner string) bool {
 	return slices.ContainsFunc(p.Instances, func(raw incus.Instance) bool { return raw.Unreachable() && strings.HasPrefix(raw.Name+"-", owner+"-") })
 }
 
-// backups maps each owner to the names of the homelabops_backup resources that back it up.
-func (p project) backups() map[string][]string {
+// backupNamesByOwner maps each owner to the names of the homelabops_backup resources that back it up.
+func (p project) backupNamesByOwner() map[string][]string {
 	all := map[string][]string{}
 	for _, raw := range p.Instances {
 		if names := app.BackupOf(raw.Config).Destinations(); len(names) > 0 && raw.Config[app.KeyPhase] == string(app.Active) {

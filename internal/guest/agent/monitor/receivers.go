@@ -25,13 +25,15 @@ const (
 	maxMessagesPerRound = 2
 	// deniedRetryDelay is the delay after a rejected password. ntfy 2.11 locks out an address that sends more than one wrong password a minute.
 	deniedRetryDelay = 90 * time.Second
+	// maxFailureBytes limits the error text that is stored for a receiver.
+	maxFailureBytes = 200
 )
 
 // message is the content of one request to a receiver. A message without text is a heartbeat.
 type message struct {
-	text    string
-	title   title
-	allWell bool // no alert is open
+	text       string
+	title      title
+	isAllClear bool // no alert is open
 }
 
 // title names the kind of a message.
@@ -71,7 +73,7 @@ func (pingURL) argument() string { return "ping_url" }
 func (p pingURL) host() string { return p.address.Hostname() }
 
 func (p pingURL) request(m message) *http.Request {
-	return ping.Report{IsWell: m.allWell, Text: m.text}.Request(p.address)
+	return ping.Report{IsWell: m.isAllClear, Text: m.text}.Request(p.address)
 }
 
 // ntfy is the receiver for notify_url. ntfy shows every request to the user, so it gets no heartbeats.
@@ -101,13 +103,13 @@ func (n ntfy) request(m message) *http.Request {
 func (m *Monitor) deliver(ctx context.Context, to receiver) {
 	box := m.state.outbox(to.argument())
 	m.refreshAddresses(ctx, to)
-	if m.Clock.Now().Sub(box.lastDenied) < deniedRetryDelay || !m.greet(ctx, to) {
+	if m.Clock.Now().Sub(box.lastDenied) < deniedRetryDelay || !m.ensureGreeted(ctx, to) {
 		return
 	}
 
-	isDue := m.Clock.Now().Sub(box.lastSent) >= heartbeatInterval-Pause
-	if len(box.Reports) == 0 && isDue {
-		m.send(ctx, to, message{allWell: len(m.state.Open) == 0}, 0)
+	isHeartbeatDue := m.Clock.Now().Sub(box.lastSent) >= heartbeatInterval-Pause // the next round would be too late
+	if len(box.Reports) == 0 && isHeartbeatDue {
+		m.send(ctx, to, message{isAllClear: len(m.state.Open) == 0}, noReports)
 	}
 
 	for sent := 0; sent < maxMessagesPerRound && len(box.Reports) > 0; sent++ {
@@ -118,7 +120,7 @@ func (m *Monitor) deliver(ctx context.Context, to receiver) {
 		}
 
 		last := reports[len(reports)-1]
-		msg := message{text: strings.Join(lines, "\n"), title: titleProblem, allWell: last.Left == 0}
+		msg := message{text: strings.Join(lines, "\n"), title: titleProblem, isAllClear: last.Left == 0}
 		if last.Ends {
 			msg.title = titleResolved
 		}
@@ -127,6 +129,9 @@ func (m *Monitor) deliver(ctx context.Context, to receiver) {
 		}
 	}
 }
+
+// noReports is the reportCount of a heartbeat or a greeting.
+const noReports = 0
 
 // send sends one message and reports whether it arrived. On success, it removes the first reportCount reports, which the message contained, from the
 // receiver's outbox.
@@ -138,14 +143,15 @@ func (m *Monitor) send(ctx context.Context, to receiver, msg message, reportCoun
 	defer m.saveState(ctx)
 
 	box := m.state.outbox(to.argument())
-	err := ping.Send(context.WithValue(ctx, cachedAddressesKey(to.host()), box.Addresses), m.Web, request)
+	sendCtx := context.WithValue(ctx, cachedAddressesKey(to.host()), box.Addresses) // the transport falls back on these addresses if DNS fails
+	err := ping.Send(sendCtx, m.Web, request)
 	if errors.Is(err, ping.ErrDenied) {
 		box.lastDenied = m.Clock.Now()
-		box.Failure = ""
+		box.Failure = "" // let this error replace an earlier one below
 	}
 	if err != nil {
 		// Keep the first error text. The text of a timeout has a different port number each time, which would change the stored state in every round.
-		box.Failure = cmp.Or(box.Failure, mask.Shorten(mask.Plain(err.Error()), 200))
+		box.Failure = cmp.Or(box.Failure, mask.Shorten(mask.Plain(err.Error()), maxFailureBytes))
 		return false
 	}
 

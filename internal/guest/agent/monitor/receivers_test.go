@@ -9,9 +9,9 @@ import (
 )
 
 func TestEachReceiverGetsTheRequestsOfItsAPI(t *testing.T) {
-	heartbeat, uneasy := message{allWell: true}, message{}
+	heartbeat, uneasy := message{isAllClear: true}, message{}
 	problem := message{text: "a & b", title: titleProblem}
-	oneEnd, lastEnd := message{text: "a", title: titleResolved}, message{text: "b", title: titleResolved, allWell: true}
+	oneEnd, lastEnd := message{text: "a", title: titleResolved}, message{text: "b", title: titleResolved, isAllClear: true}
 	healthchecks := backup.Secrets{PingURL: "https://hc.example/key/slug?create=1"}
 	kuma := backup.Secrets{PingURL: "https://kuma.example/api/push/key?status=up&msg=OK&ping="}
 	ntfy := backup.Secrets{NotifyURL: "https://ntfy.example/topic?auth=key", Settings: backup.Settings{Name: "home"}}

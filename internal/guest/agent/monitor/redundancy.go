@@ -14,8 +14,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/redundancy"
 )
 
-// This file runs the checks that instances can't run themselves: the replication state of database clusters, and health checks that have to be run
-// from outside (app.KeyCheck). Package redundancy evaluates the results, and this file turns its findings into alerts.
+// This file runs the external checks, which instances can't run themselves: the replication state of database clusters, and the health check of an
+// instance that has the tag app.KeyCheck. Package redundancy evaluates the results, and this file turns its findings into alerts.
 
 const (
 	// checkInterval is the time until the next check after one has passed. These checks cost the server much more than listing the instances.
@@ -23,8 +23,8 @@ const (
 	checkInterval = 150 * time.Second
 	// recheckInterval is used instead after a check has failed.
 	recheckInterval = 20 * time.Second
-	// probeRetries is how many times in a row the health check of an instance must fail for the instance to count as unhealthy.
-	probeRetries = 3
+	// defaultFailureThreshold is how many times in a row the health check of an instance must fail for the instance to count as unhealthy.
+	defaultFailureThreshold = 3
 	// checkBudget is the time after which a poll starts no further check, so that the poll ends within pollTimeout.
 	checkBudget = 5 * time.Second
 
@@ -42,46 +42,49 @@ var problemGrace = map[redundancy.Kind]time.Duration{
 
 // checkResult is the latest result of the checks of one App.
 type checkResult struct {
-	due     time.Time            // when to check again
-	started map[string]time.Time // the start time of each instance that was running during the check
+	nextCheck  time.Time            // when to check again
+	startTimes map[string]time.Time // the start time of each instance that was running during the check
 
 	cluster  redundancy.Findings
 	statuses map[string]launcher.Status // the health of each instance that has app.KeyCheck
 	failures map[string]int             // consecutive failed health checks of each instance
 }
 
-// runChecks runs the checks that are due, longest overdue first, and stores the results in m.checks. It starts no further check once budget has
-// elapsed.
-func (m *Monitor) runChecks(ctx context.Context, p project, budget time.Duration) {
+// runExternalChecks runs the checks that are due, longest overdue first, and stores the results in m.checkResults. It starts no further check
+// once budget has elapsed.
+func (m *Monitor) runExternalChecks(ctx context.Context, p project, budget time.Duration) {
 	var apps []inventory.App
 	for _, ownerApps := range p.apps {
 		for _, a := range ownerApps {
-			if m.Checker.Inspects(a) || slices.ContainsFunc(a.Instances(), needsProbe) {
+			isDatabaseCluster := m.Checker.Inspects(a)
+			if isDatabaseCluster || slices.ContainsFunc(a.Instances(), needsExternalCheck) {
 				apps = append(apps, a)
 			}
 		}
 	}
-	maps.DeleteFunc(m.checks, func(name string, _ checkResult) bool {
+	maps.DeleteFunc(m.checkResults, func(name string, _ checkResult) bool {
 		return !slices.ContainsFunc(apps, func(a inventory.App) bool { return a.Name == name })
 	})
-	slices.SortFunc(apps, func(a, b inventory.App) int { return m.checks[a.Name].due.Compare(m.checks[b.Name].due) })
+	slices.SortFunc(apps, func(a, b inventory.App) int {
+		return m.checkResults[a.Name].nextCheck.Compare(m.checkResults[b.Name].nextCheck)
+	})
 
 	began := m.Clock.Now()
 	for _, a := range apps {
-		last := m.checks[a.Name]
-		hasChanged := !maps.EqualFunc(last.started, startsOf(a), time.Time.Equal)
+		last := m.checkResults[a.Name]
+		hasChanged := !maps.EqualFunc(last.startTimes, startsOf(a), time.Time.Equal)
 		if hasChanged { // instances have started or stopped, so the last result no longer applies
 			last = checkResult{cluster: redundancy.Findings{IsUnknown: true}}
 		}
-		if now := m.Clock.Now(); !now.Before(last.due) && now.Sub(began) < budget {
+		if now := m.Clock.Now(); !now.Before(last.nextCheck) && now.Sub(began) < budget {
 			last = m.checkApp(ctx, a, last)
 		}
-		m.checks[a.Name] = last
+		m.checkResults[a.Name] = last
 	}
 }
 
-// needsProbe reports whether the monitor has to run the health check of an instance.
-func needsProbe(i *inventory.Instance) bool {
+// needsExternalCheck reports whether the monitor has to run the health check of an instance.
+func needsExternalCheck(i *inventory.Instance) bool {
 	return i.Running() && i.Promoted() && i.Config[app.KeyCheck] != ""
 }
 
@@ -98,8 +101,8 @@ func startsOf(a inventory.App) map[string]time.Time {
 
 // checkApp inspects an App's cluster and probes its instances. last is the previous result.
 func (m *Monitor) checkApp(ctx context.Context, a inventory.App, last checkResult) checkResult {
-	next := checkResult{started: startsOf(a), statuses: map[string]launcher.Status{}, failures: map[string]int{}}
-	next.due = m.Clock.Now().Add(recheckInterval)
+	next := checkResult{startTimes: startsOf(a), statuses: map[string]launcher.Status{}, failures: map[string]int{}}
+	next.nextCheck = m.Clock.Now().Add(recheckInterval)
 	if !m.readAddresses(ctx, a) {
 		next.cluster.IsUnknown = true
 		return next
@@ -111,20 +114,20 @@ func (m *Monitor) checkApp(ctx context.Context, a inventory.App, last checkResul
 		hasPassed = hasPassed && member.Condition == renderer.Healthy
 	}
 
-	for _, i := range slices.DeleteFunc(a.Instances(), func(i *inventory.Instance) bool { return !needsProbe(i) }) {
+	for _, i := range slices.DeleteFunc(a.Instances(), func(i *inventory.Instance) bool { return !needsExternalCheck(i) }) {
 		status := m.Checker.Probe(ctx, i).Status
 		hasPassed = hasPassed && status.IsReady()
 		if status == launcher.Unhealthy {
 			next.failures[i.Name] = last.failures[i.Name] + 1
 		}
-		if isUnconfirmed := status == launcher.Unhealthy && next.failures[i.Name] < m.probeRetries; isUnconfirmed {
+		if isUnconfirmed := status == launcher.Unhealthy && next.failures[i.Name] < m.failureThreshold; isUnconfirmed {
 			status = launcher.Starting
 		}
 		next.statuses[i.Name] = status
 	}
 
 	if hasPassed {
-		next.due = m.Clock.Now().Add(checkInterval)
+		next.nextCheck = m.Clock.Now().Add(checkInterval)
 	}
 	return next
 }
@@ -153,9 +156,9 @@ func (m *Monitor) readAddresses(ctx context.Context, a inventory.App) bool {
 	return true
 }
 
-// checkedStatus returns the status of a running instance according to the checks in this file, or "" if they don't cover the instance.
-func (m *Monitor) checkedStatus(i *inventory.Instance) string {
-	last := m.checks[i.Tags.App]
+// externalStatus returns the status of a running instance according to the checks in this file, or "" if they don't cover the instance.
+func (m *Monitor) externalStatus(i *inventory.Instance) string {
+	last := m.checkResults[i.Tags.App]
 	member, isMember := last.cluster.Members[i.Name]
 	switch {
 	case last.cluster.Outage != nil:
@@ -180,20 +183,20 @@ const (
 )
 
 // redundancyAlerts returns the alerts about the redundancy of one App, keyed by subject. It also marks in result the scopes that the last check could not
-// decide.
+// decide, which keeps the open alerts with those scopes from being resolved.
 func (m *Monitor) redundancyAlerts(a inventory.App, result pollResult) map[string]Alert {
-	found := m.checks[a.Name].cluster
+	found := m.checkResults[a.Name].cluster
 	scope := "checks of " + a.Name
-	result.unknown[scope] = found.IsUnknown || len(a.Unreachable()) > 0
+	result.unknownScopes[scope] = found.IsUnknown || len(a.Unreachable()) > 0
 
 	for _, i := range a.Instances() {
 		member, isMember := found.Members[i.Name]
 		_, isReported := m.state.Open["member "+i.Name]
 		hasUnreportedProblem := isMember && member.Condition != renderer.Healthy && !isReported
 		if found.IsUnknown || hasUnreportedProblem {
-			result.unknown[membersScope(i.Node)] = true
+			result.unknownScopes[membersScope(i.Node)] = true
 		}
-		result.unknown[scope] = result.unknown[scope] || member.IsStarting
+		result.unknownScopes[scope] = result.unknownScopes[scope] || member.IsStarting
 	}
 
 	alerts := map[string]Alert{}
@@ -208,9 +211,9 @@ func (m *Monitor) redundancyAlerts(a inventory.App, result pollResult) map[strin
 // alerts. Without it, a receiver would briefly show that all is well.
 func membersScope(node string) string { return "members on " + node }
 
-// mergeCrowding merges the alerts of all Apps that have most of their members on one node into a single alert. Draining a node affects every database
+// mergeCrowdedAlerts merges the alerts of all Apps that have most of their members on one node into a single alert. Draining a node affects every database
 // cluster in the same way, and one report is enough for that.
-func (m *Monitor) mergeCrowding(result pollResult) {
+func (m *Monitor) mergeCrowdedAlerts(result pollResult) {
 	const subject = "placement"
 	var merged Alert
 	for _, key := range slices.Sorted(maps.Keys(result.alerts)) {
@@ -235,8 +238,8 @@ func (m *Monitor) mergeCrowding(result pollResult) {
 	}
 }
 
-// checkOnce is runChecks for a command that polls only once. It has no time budget, and a single failure makes an instance unhealthy.
-func (m *Monitor) checkOnce(ctx context.Context, p project) {
-	m.probeRetries = 1
-	m.runChecks(ctx, p, math.MaxInt64)
+// runExternalChecksOnce is for a command that polls only once. It has no time budget, and a single failure makes an instance unhealthy.
+func (m *Monitor) runExternalChecksOnce(ctx context.Context, p project) {
+	m.failureThreshold = 1
+	m.runExternalChecks(ctx, p, math.MaxInt64)
 }

@@ -15,7 +15,8 @@ import (
 // This file checks the services that depend on a homelabops_docker_socket, the Docker-compatible API from which a reverse proxy such as Traefik
 // learns its routes.
 
-// hiddenServices returns a message for each service that the project's Docker sockets leave out of their responses; see listing.Listing.Hidden.
+// hiddenServices returns a message for each service that the project's Docker sockets leave out of their responses. A service is left out
+// if some of its labels contain secrets and can't be shown, because its route could lose its authentication without them.
 func (p project) hiddenServices() (problems []string) {
 	if !slices.ContainsFunc(p.Instances, func(raw incus.Instance) bool { return raw.Config[app.KeyDockerSocket] != "" }) {
 		return nil

@@ -18,13 +18,14 @@ import (
 // instance that it replaces.
 const stateKey = "user.monitor.ledger"
 
-// AlertState holds a monitor's open alerts and its unsent reports. The JSON names in this file are part of app.Format.
+// AlertState holds a monitor's open alerts and its unsent reports. The JSON names in this file are stored and read by other releases (see
+// app.Format), so they must not change.
 type AlertState struct {
 	Open     map[string]Alert   `json:"open,omitempty"`     // keyed by subject
 	Outboxes map[string]*Outbox `json:"outboxes,omitempty"` // keyed by the receiver's Terraform argument, such as "ping_url"
 
-	pending map[string]Alert // alerts that are still within their grace period
-	ended   map[string]Alert // alerts that ended within the last flappingResolveDelay
+	inGracePeriod map[string]Alert // alerts that are still within their grace period
+	recentlyEnded map[string]Alert // alerts that ended within the last flappingResolveDelay
 }
 
 // Alert describes a problem with one subject: a replica, an update, a node, a pool, a disk, a backup or Incus itself. A subject is identified by a
@@ -33,7 +34,8 @@ type Alert struct {
 	Kind  alertKind `json:"kind"`
 	Text  string    `json:"text"`
 	Since time.Time `json:"since"`
-	// Scopes names everything that must be observable to decide that the problem is over; see pollResult.unknown.
+	// Scopes names everything that must be observable to decide that the problem is over, such as the instance and its node. The alert stays
+	// open while a poll can't determine the state of one of them.
 	Scopes []string `json:"scopes,omitempty"`
 	// Calm is how long an instance in a crash loop must keep running for the alert to end.
 	Calm time.Duration `json:"calm,omitempty"`
@@ -50,8 +52,8 @@ type Alert struct {
 }
 
 // String returns the text that reports the beginning of the alert.
-func (t Alert) String() string {
-	return fmt.Sprintf("PROBLEM since %s: %s.", backup.When(t.Since), t.Text)
+func (a Alert) String() string {
+	return fmt.Sprintf("PROBLEM since %s: %s.", backup.When(a.Since), a.Text)
 }
 
 // alertKind classifies an alert. The values of redundancy.Kind are used too.
@@ -76,7 +78,8 @@ type Outbox struct {
 	Failure string   `json:"failure,omitempty"` // why requests fail; empty after a success
 	// Greeted is set once the URL has accepted a greeting, the test message that a new receiver gets first.
 	Greeted bool `json:"greeted,omitempty"`
-	// NewTo identifies, by its certificate fingerprint, the monitor instance that was the first to use the URL.
+	// NewTo identifies, by its certificate fingerprint, the monitor instance that was the first to use the URL. That instance resets the outbox when it
+	// first starts, and this field keeps it from doing so again.
 	NewTo string `json:"new_to,omitempty"`
 	// Addresses caches the IP addresses of the URL's host, for use when DNS is down.
 	Addresses []string `json:"addresses,omitempty"`
@@ -95,28 +98,28 @@ type Report struct {
 
 // AlertStateOf decodes the state from the configuration of a monitor's instance. It returns an empty state if there is none.
 func AlertStateOf(config map[string]string) *AlertState {
-	l := &AlertState{Open: map[string]Alert{}, Outboxes: map[string]*Outbox{}, pending: map[string]Alert{}, ended: map[string]Alert{}}
-	_ = json.Unmarshal([]byte(config[stateKey]), l) // fails for a new monitor, which has no state yet
-	return l
+	s := &AlertState{Open: map[string]Alert{}, Outboxes: map[string]*Outbox{}, inGracePeriod: map[string]Alert{}, recentlyEnded: map[string]Alert{}}
+	_ = json.Unmarshal([]byte(config[stateKey]), s) // fails for a new monitor, which has no state yet
+	return s
 }
 
-func (l *AlertState) encode() string {
-	text, _ := json.Marshal(l) // can't fail for strings, numbers and the present time
+func (s *AlertState) encode() string {
+	text, _ := json.Marshal(s) // can't fail for strings, numbers and the present time
 	return string(text)
 }
 
 // maxReports limits the size of an outbox, and so of the stored state. A service that fails and recovers every three minutes reaches it in a day.
 const maxReports = 1000
 
-// outbox returns the outbox of the receiver with the given argument name, and creates it if necessary.
-func (l *AlertState) outbox(argument string) *Outbox {
-	l.Outboxes[argument] = cmp.Or(l.Outboxes[argument], &Outbox{})
-	return l.Outboxes[argument]
+// outbox returns the outbox of the receiver with the given Terraform argument, such as "ping_url", and creates it if necessary.
+func (s *AlertState) outbox(argument string) *Outbox {
+	s.Outboxes[argument] = cmp.Or(s.Outboxes[argument], &Outbox{})
+	return s.Outboxes[argument]
 }
 
 // queue adds a report to a receiver's outbox. If the outbox is full, the oldest reports are replaced by a report that says so.
-func (l *AlertState) queue(argument string, r Report) {
-	box := l.outbox(argument)
+func (s *AlertState) queue(argument string, r Report) {
+	box := s.outbox(argument)
 	box.Reports = append(box.Reports, r)
 	if len(box.Reports) > maxReports {
 		box.Reports = box.Reports[1:]
@@ -141,17 +144,17 @@ func (b *Outbox) nextBatch() []Report {
 }
 
 // Problems returns the text of each open alert.
-func (l *AlertState) Problems() (all []string) {
-	for _, subject := range slices.Sorted(maps.Keys(l.Open)) {
-		all = append(all, l.Open[subject].String())
+func (s *AlertState) Problems() (all []string) {
+	for _, subject := range slices.Sorted(maps.Keys(s.Open)) {
+		all = append(all, s.Open[subject].String())
 	}
 	return all
 }
 
 // DeliveryErrors returns a message for each receiver whose requests are failing.
-func (l *AlertState) DeliveryErrors() (all []string) {
-	for _, argument := range slices.Sorted(maps.Keys(l.Outboxes)) {
-		if box := l.Outboxes[argument]; box != nil && box.Failure != "" {
+func (s *AlertState) DeliveryErrors() (all []string) {
+	for _, argument := range slices.Sorted(maps.Keys(s.Outboxes)) {
+		if box := s.Outboxes[argument]; box != nil && box.Failure != "" {
 			all = append(all, fmt.Sprintf("could not call %s: %s. Waiting reports: %d", argument, box.Failure, len(box.Reports)))
 		}
 	}

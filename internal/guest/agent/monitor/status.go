@@ -28,9 +28,9 @@ func (m *Monitor) printStatus(ctx context.Context, output io.Writer) error {
 	m.loadState(p.self)
 
 	// The checks need somewhere to put their alerts, but only the alerts in the stored state are printed.
-	unused := pollResult{alerts: map[string]Alert{}, unknown: map[string]bool{}}
+	unused := pollResult{alerts: map[string]Alert{}, unknownScopes: map[string]bool{}}
 	p.nodes = m.checkNodes(ctx, p, unused)
-	m.checkOnce(ctx, p)
+	m.runExternalChecksOnce(ctx, p)
 	m.probePages(ctx, p)
 
 	table := tabwriter.NewWriter(output, 0, 0, 2, ' ', 0)
@@ -65,7 +65,8 @@ func (m *Monitor) printStatus(ctx context.Context, output io.Writer) error {
 	return err
 }
 
-// isHelper reports whether an instance is one of the provider's own helper containers, an agent or a network link, rather than a user's workload.
+// isHelper reports whether an instance is one of the provider's own helper containers, rather than a user's workload. Those are the agents,
+// such as this monitor, and the links, which connect a network across the nodes of a cluster.
 func isHelper(config map[string]string) bool {
 	return app.IsAgent(config) || config[app.KeyLinkOf] != ""
 }
@@ -74,7 +75,8 @@ func isHelper(config map[string]string) bool {
 // so the result is "-" if there is no log.
 func (m *Monitor) restartsOf(ctx context.Context, i *inventory.Instance) string {
 	runs, err := logs.Restarts(ctx, m.Incus, i)
-	if err != nil || logs.In(i.Devices) == (logs.Volume{}) {
+	hasLogVolume := logs.In(i.Devices) != (logs.Volume{})
+	if err != nil || !hasLogVolume {
 		return "-"
 	}
 	return strconv.Itoa(len(runs))

@@ -27,7 +27,7 @@ func (m *Monitor) checkOwner(ctx context.Context, p project, owner string, resul
 	alerts := map[string]Alert{}
 	wasInterrupted := false
 	for _, a := range p.apps[owner] {
-		wasInterrupted = wasInterrupted || (a.WasInterrupted() && !a.Halted())
+		wasInterrupted = wasInterrupted || (a.WasInterrupted() && !a.Halted()) // halted means stopped on purpose, by `running = false`
 		maps.Copy(alerts, m.redundancyAlerts(a, result))
 		for _, replica := range a.Replicas {
 			i := replica.Active
@@ -37,7 +37,7 @@ func (m *Monitor) checkOwner(ctx context.Context, p project, owner string, resul
 
 			subject := subjectOf(i)
 			alert, isKnown := m.instanceAlert(ctx, p, subject, i)
-			result.unknown[i.Name] = !isKnown
+			result.unknownScopes[i.Name] = !isKnown
 			if alert.Kind != "" {
 				alert.Scopes = []string{scope, i.Name}
 				alerts[subject] = alert
@@ -50,11 +50,11 @@ func (m *Monitor) checkOwner(ctx context.Context, p project, owner string, resul
 
 	switch {
 	case m.isLocked(ctx, owner):
-		result.unknown[scope] = true
+		result.unknownScopes[scope] = true // keeps the owner's open alerts from being resolved
 	case wasInterrupted:
 		for _, a := range p.apps[owner] {
 			for _, name := range a.Names() {
-				result.unknown[name] = true
+				result.unknownScopes[name] = true
 			}
 		}
 		text := interruptedText(owner, p.apps[owner])
@@ -88,9 +88,9 @@ func interruptedText(owner string, apps []inventory.App) string {
 // while the instance is starting.
 func (m *Monitor) instanceAlert(ctx context.Context, p project, subject string, i *inventory.Instance) (alert Alert, isKnown bool) {
 	raw := p.instance(i.Name)
-	minUptime, crashes := m.detectCrashLoop(ctx, subject, i, raw.LastUsedAt)
+	minUptime, isCrashing := m.detectCrashLoop(ctx, subject, i, raw.LastUsedAt)
 	crashAlert := Alert{Kind: kindCrashing, Text: i.Name + " keeps crashing", Calm: minUptime}
-	if crashes && i.Running() { // its health doesn't matter, so avoid opening the health file in a crashing instance
+	if isCrashing && i.Running() { // its health doesn't matter, so avoid opening the health file in a crashing instance
 		return crashAlert, true
 	}
 
@@ -99,14 +99,15 @@ func (m *Monitor) instanceAlert(ctx context.Context, p project, subject string, 
 		return alert, true
 	case status == statusEvacuated:
 		return alert, false
-	case crashes:
+	case isCrashing:
 		return crashAlert, true
 	case status == statusStopped, status == statusFrozen:
 		alert = Alert{Kind: kindDead, Text: fmt.Sprintf("%s is %s", i.Name, status), grace: deadGrace}
 
 		// A node that has just booted may not have started the instance yet. That can't happen on the monitor's own node, where the monitor is
 		// started last.
-		if raw.Config["volatile.last_state.power"] == "RUNNING" && raw.Location != p.self.Location {
+		wasRunningBeforeBoot := raw.Config["volatile.last_state.power"] == "RUNNING"
+		if wasRunningBeforeBoot && raw.Location != p.self.Location {
 			alert.grace = bootGrace
 		}
 		return alert, true
@@ -117,13 +118,15 @@ func (m *Monitor) instanceAlert(ctx context.Context, p project, subject string, 
 	case status == statusPageBroken:
 		return m.pageAlert(i), true
 	case status == string(launcher.Unknown): // either the health could not be read, or the instance has no health check
-		return alert, !instance.IsWatched(raw.Config) && !needsProbe(i)
+		hasHealthCheck := instance.IsWatched(raw.Config) || needsExternalCheck(i) // run inside the instance, or by the monitor
+		return alert, !hasHealthCheck
 	default:
 		return alert, status != string(launcher.Starting)
 	}
 }
 
-// The statuses of an instance that is not running. A running instance normally has a launcher.Status.
+// The statuses of an instance that is not running. A running instance normally has a launcher.Status, which is the health that the
+// launcher, the provider's init process in the instance, reports.
 const (
 	statusStopped   = "stopped"
 	statusFrozen    = "frozen"
@@ -143,7 +146,7 @@ func (m *Monitor) statusOf(ctx context.Context, p project, i *inventory.Instance
 		if waiting := m.waitingStatus(ctx, raw); waiting != "" {
 			return waiting
 		}
-		status := cmp.Or(launcher.Status(m.checkedStatus(i)), m.instances().Health(ctx, raw).Status)
+		status := cmp.Or(launcher.Status(m.externalStatus(i)), m.instanceClient().Health(ctx, raw).Status)
 		m.recordHealth(p, i, status)
 		if status.IsReady() && m.pageAlert(i).Kind != "" {
 			return statusPageBroken
@@ -161,8 +164,7 @@ func (m *Monitor) statusOf(ctx context.Context, p project, i *inventory.Instance
 	return statusStopped
 }
 
-// The statuses of a running instance whose program has not started, because the launcher (the provider's init process in the instance) is
-// waiting for a device or a network share.
+// The statuses of a running instance whose program has not started, because the launcher is waiting for a device or a network share.
 const (
 	statusWaitsForDevice = "waits for a device"
 	statusWaitsForShare  = "waits for a share"
@@ -170,17 +172,17 @@ const (
 
 // waitingStatus returns statusWaitsForDevice or statusWaitsForShare, or "" if the instance is not waiting.
 func (m *Monitor) waitingStatus(ctx context.Context, raw incus.Instance) string {
-	if m.launched[raw.Name].Equal(raw.LastUsedAt) {
+	if m.launchedAt[raw.Name].Equal(raw.LastUsedAt) { // the program is known to have been launched since the instance's last start (LastUsedAt)
 		return ""
 	}
 
-	switch waitsFor, err := m.instances().WaitsFor(ctx, raw); {
+	switch waitsFor, err := m.instanceClient().WaitsFor(ctx, raw); {
 	case strings.HasPrefix(waitsFor, launcher.WaitsForDevice):
 		return statusWaitsForDevice
 	case waitsFor != "":
 		return statusWaitsForShare
 	case err == nil && m.Clock.Now().Sub(raw.LastUsedAt) > launchWindow:
-		m.launched[raw.Name] = raw.LastUsedAt
+		m.launchedAt[raw.Name] = raw.LastUsedAt
 	}
 	return ""
 }
@@ -197,6 +199,7 @@ type exitResult struct {
 // hasCompleted reports whether a stopped instance is a job that is allowed to exit and has not failed. An unknown exit status counts as success,
 // because a reboot may delete the record of it.
 func (m *Monitor) hasCompleted(ctx context.Context, raw incus.Instance) bool {
+	// Without the tag KeyEnds, the instance is no job. One that must end counts as completed; only for one that may end is the exit status read.
 	if ends := raw.Config[app.KeyEnds]; ends != app.MayEnd {
 		return ends == app.MustEnd
 	}
@@ -211,35 +214,39 @@ func (m *Monitor) hasCompleted(ctx context.Context, raw incus.Instance) bool {
 	return failure == ""
 }
 
+// maxRestarts is how many restarts of an instance are remembered for detecting a crash loop.
+const maxRestarts = 3
+
 // startHistory records the restarts of an instance that this process has observed.
 type startHistory struct {
 	created, last time.Time   // when the instance was created, and when it last started
-	restarts      []time.Time // the last three restarts at most
+	restarts      []time.Time // the last maxRestarts restarts at most
 }
 
 // detectCrashLoop records lastStart, the latest start time of an instance, and reports whether the instance is in a crash loop. If so, minUptime
 // is how long it must keep running for the loop to count as over.
-func (m *Monitor) detectCrashLoop(ctx context.Context, subject string, i *inventory.Instance, lastStart time.Time) (minUptime time.Duration, crashes bool) {
+func (m *Monitor) detectCrashLoop(ctx context.Context, subject string, i *inventory.Instance, lastStart time.Time) (minUptime time.Duration, isCrashing bool) {
 	history, isKnown := m.starts[subject]
 	isSameInstance := history.created.Equal(i.Created)
 
-	// A start by an apply is not a crash. Only an instance with a log volume has the tag KeyStarted; for the others, go by the lock.
-	byApply := i.Config[app.KeyStarted] != "" && i.Restarted == nil
+	// A start by an apply is not a crash. An apply records the time of its start in the tag KeyStarted, and i.Restarted is nil unless there was a later
+	// start. Only an instance with a log volume has that tag. For the others, a new start counts as an apply's if the owner is locked.
+	startedByApply := i.Config[app.KeyStarted] != "" && i.Restarted == nil
 	if i.Config[app.KeyStarted] == "" && isSameInstance && !lastStart.Equal(history.last) {
-		byApply = m.isLocked(ctx, ownerOf(i.Config))
+		startedByApply = m.isLocked(ctx, ownerOf(i.Config))
 	}
 	switch {
-	case !isSameInstance, byApply:
+	case !isSameInstance, startedByApply:
 		history.restarts = nil
 	case !lastStart.Equal(history.last):
-		history.restarts = append(history.restarts[max(len(history.restarts)-2, 0):], lastStart)
+		history.restarts = append(history.restarts[max(len(history.restarts)+1-maxRestarts, 0):], lastStart)
 	}
 	m.starts[subject] = startHistory{i.Created, lastStart, history.restarts}
 
-	until, crashes := logs.CrashLoopEnd(history.restarts)
-	if crashes {
+	until, isCrashing := logs.CrashLoopEnd(history.restarts)
+	if isCrashing {
 		minUptime = until.Sub(lastStart)
-	} else if open := m.state.Open[subject]; open.Kind == kindCrashing && !byApply && (isSameInstance || !isKnown) {
+	} else if open := m.state.Open[subject]; open.Kind == kindCrashing && !startedByApply && (isSameInstance || !isKnown) {
 		// The monitor itself has restarted and lost the history, so use the value in the stored alert.
 		minUptime = open.Calm
 	}
