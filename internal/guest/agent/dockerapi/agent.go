@@ -54,8 +54,9 @@ func New(settings backup.Settings, server *incus.Client, clock retry.Clock, logg
 	return a
 }
 
-// Command runs the command that listing.Program was started with.
+// Command runs the command that the agent's binary was started with.
 func (a *Agent) Command(ctx context.Context, args []string) error {
+	// During an update, the provider uses this command to confirm that the socket no longer reveals the addresses of the given replicas.
 	if len(args) > 0 && args[0] == listing.CheckClosed {
 		return a.CheckClosed(ctx, args[1:], func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", listing.Address)
@@ -98,7 +99,7 @@ func (a *Agent) serve(ctx context.Context) error {
 func (a *Agent) Serve(ctx context.Context, listener net.Listener) error {
 	server := &http.Server{
 		Handler: a.handler(), ConnState: new(connectionLimiter).track, ErrorLog: a.log,
-		MaxHeaderBytes: maxHeader, ReadHeaderTimeout: 10 * time.Second, WriteTimeout: writeTimeout, IdleTimeout: 2 * time.Minute,
+		MaxHeaderBytes: maxHeaderBytes, ReadHeaderTimeout: 10 * time.Second, WriteTimeout: writeTimeout, IdleTimeout: 2 * time.Minute,
 	}
 	context.AfterFunc(ctx, func() { _ = server.Close() })
 	if err := server.Serve(listener); ctx.Err() == nil {

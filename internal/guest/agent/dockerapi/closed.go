@@ -12,8 +12,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 )
 
-// During some updates, the provider closes a service: the service stays listed with its labels, but with closedAddress instead of its real address,
-// so that a reverse proxy can't reach it. This file lets the provider confirm that the closing has taken effect.
+// During some updates, the provider closes a service: the service stays listed with its labels, but with a dummy address (closedAddress) instead
+// of its real one, so that a reverse proxy can't reach it. This file lets the provider confirm that the closing has taken effect.
 
 // CheckClosed returns an error if a client of the socket can still learn the address of any of the replicas, each written as APP/REPLICA. It runs in
 // a separate process from the server, so it queries the socket like any client, using dial.

@@ -20,8 +20,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 )
 
-// This file converts an Incus instance into an entry, the description of a Docker container. Labels, names and networks come from the listing.Listing
-// that the provider has stored on the instance.
+// This file converts an Incus instance into an entry, the description of a Docker container. Labels, names and networks come from the listing, a
+// summary of the Compose service that the provider has stored in the instance's configuration.
 
 // entry holds everything that a client can learn about a replica. Responses are built from entries and never from the Incus instance, so nothing else
 // can leak.
@@ -35,45 +35,48 @@ type entry struct {
 	app      string
 	owner    string // the stack or App, whose lock an apply holds
 
-	image, imageID, digest, architecture string
-	created, started                     time.Time
+	image, imageID, imageDigest, architecture string
+	created, started                          time.Time
 	// lastLockedAt is the last time at which the entry was carried over from the previous list because its owner was locked.
 	lastLockedAt time.Time
 
-	state    container.ContainerState
-	health   container.HealthStatus // empty if there is no health check
-	labels   map[string]string
-	ports    network.PortMap
-	address  netip.Addr
-	networks map[string][]string // the container's aliases on each network
-	joins    string              // ID of the container whose network namespace it shares, if any
+	state          container.ContainerState
+	health         container.HealthStatus // empty if there is no health check
+	labels         map[string]string
+	ports          network.PortMap
+	address        netip.Addr
+	networks       map[string][]string // the container's aliases on each network
+	networkOwnerID string              // ID of the container whose network namespace it shares, if any
 }
 
 // closedAddress is listed as the address of a closed service, which must keep its routes during an update but receive no requests (see
 // listing.Listing.Closed). Linux refuses to connect to this address, so a proxy responds with 502 at once.
 var closedAddress = netip.AddrFrom4([4]byte{255, 255, 255, 255})
 
-// closed returns a copy of the entry that keeps its labels, but has no address at which the instance can be reached.
-func (e entry) closed() entry {
+// withClosedAddress returns a copy of the entry that keeps its labels, but has no address at which the instance can be reached.
+func (e entry) withClosedAddress() entry {
 	e.address = closedAddress
-	if e.joins != "" { // otherwise a proxy would use the address of the joined container
-		e.joins = ""
-		e.networks = map[string][]string{"closed": nil}
+	if e.networkOwnerID != "" { // otherwise a proxy would use the address of the joined container
+		e.networkOwnerID = ""
+		e.networks = map[string][]string{"closed": nil} // a made-up network, on which closedAddress is listed
 	}
 	return e
 }
 
-func (e entry) isClosed() bool { return e.address == closedAddress }
+func (e entry) hasClosedAddress() bool { return e.address == closedAddress }
 
 func digestOf(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
+
+// firstReplica is the key of an App's first replica.
+const firstReplica = "0"
 
 // containerID returns the Docker container ID for a replica of the App name.
 func containerID(project, name, replica string) string {
 	return digestOf(project + "/" + name + "/" + replica)
 }
 
-// isWorkload reports whether an instance runs the user's software. That excludes the provider's helper containers, and temporary copies for a restore
-// drill or a rehearsal.
+// isWorkload reports whether an instance runs the user's software. That excludes the provider's helper containers (agents, and the links that connect
+// nodes), and the temporary copies on which a restore or an update is tried out.
 func isWorkload(raw incus.Instance) bool {
 	isOurs := app.IsAgent(raw.Config) || raw.Config[app.KeyLinkOf] != ""
 	return raw.Config[app.KeyApp] != "" && !isOurs && !temporary.IsInstance(raw.Name)
@@ -94,7 +97,7 @@ func newEntry(project string, raw incus.Instance, tags app.Tags) entry {
 		id: containerID(project, tags.App, tags.Replica), instance: raw.Name, node: raw.Location,
 		app: tags.App, owner: cmp.Or(app.OwnerOf(raw.Config), tags.App),
 		name: containerName(raw, tags, listed), hostname: cmp.Or(listed.Hostname, raw.Name),
-		image: cmp.Or(listed.Image, imageOfApp(raw, tags)), imageID: "sha256:" + tags.Image, digest: tags.Digest, architecture: raw.Architecture,
+		image: cmp.Or(listed.Image, imageOfApp(raw, tags)), imageID: "sha256:" + tags.Image, imageDigest: tags.Digest, architecture: raw.Architecture,
 		created: raw.CreatedAt, started: raw.LastUsedAt, state: stateOf(raw),
 		labels: map[string]string{}, ports: portsOf(raw, listed, imageConfig), networks: listed.Networks,
 	}
@@ -110,8 +113,8 @@ func newEntry(project string, raw incus.Instance, tags app.Tags) entry {
 
 	nic := raw.ExpandedDevices["eth0"]
 	switch bridge := cmp.Or(nic["network"], nic["parent"]); {
-	case listed.Joins != "":
-		e.joins = containerID(project, listed.Joins, "0")
+	case listed.Joins != "": // the service shares the network of the App listed.Joins
+		e.networkOwnerID = containerID(project, listed.Joins, firstReplica)
 		e.networks = nil
 	case len(e.networks) == 0 && bridge != "":
 		e.networks = map[string][]string{bridge: nil}
@@ -125,7 +128,7 @@ func containerName(raw incus.Instance, tags app.Tags, l listing.Listing) string 
 	switch service := raw.Config[app.KeyService]; {
 	case service != "":
 		return cmp.Or(l.Name, app.OwnerOf(raw.Config)+"-"+service+"-"+containerNumber(tags.Replica))
-	case tags.Replica == "0":
+	case tags.Replica == firstReplica:
 		return tags.App
 	}
 	return tags.App + "-" + tags.Replica
@@ -149,6 +152,7 @@ func imageOfApp(raw incus.Instance, tags app.Tags) string {
 	return cmp.Or(name, "sha256:"+tags.Image)
 }
 
+// stateOf converts the status of an Incus instance into Docker's container state.
 func stateOf(raw incus.Instance) container.ContainerState {
 	switch {
 	case raw.Running():
@@ -195,8 +199,8 @@ func (e entry) isUp() bool {
 	return e.state == container.StateRunning || e.state == container.StatePaused || e.state == container.StateRestarting
 }
 
-// serves reports whether a reverse proxy would send requests to the container.
-func (e entry) serves() bool {
+// isServing reports whether a reverse proxy would send requests to the container.
+func (e entry) isServing() bool {
 	return e.state == container.StateRunning && (e.health == "" || e.health == container.Healthy)
 }
 

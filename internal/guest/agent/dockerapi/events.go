@@ -44,7 +44,7 @@ type eventLog struct {
 }
 
 // publish adds the events for the differences between two container lists, and wakes the subscribers.
-func (j *eventLog) publish(before, after *containerList, at time.Time) {
+func (l *eventLog) publish(before, after *containerList, at time.Time) {
 	all := map[string]entry{}
 	maps.Copy(all, before.entries)
 	maps.Copy(all, after.entries)
@@ -59,27 +59,27 @@ func (j *eventLog) publish(before, after *containerList, at time.Time) {
 		return
 	}
 
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.latest = append(j.latest, added...)
-	excess := max(len(j.latest)-maxEvents, 0)
-	j.latest = j.latest[excess:]
-	j.dropped += excess
-	if j.grown != nil {
-		close(j.grown)
-		j.grown = nil
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.latest = append(l.latest, added...)
+	excess := max(len(l.latest)-maxEvents, 0)
+	l.latest = l.latest[excess:]
+	l.dropped += excess
+	if l.grown != nil {
+		close(l.grown)
+		l.grown = nil
 	}
 }
 
 // readFrom returns the retained events from the given number on, the number to pass in the next call, and a channel that is closed when there are
 // more events.
-func (j *eventLog) readFrom(number int) (all []event, next int, grown <-chan struct{}) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if j.grown == nil {
-		j.grown = make(chan struct{})
+func (l *eventLog) readFrom(number int) (all []event, next int, grown <-chan struct{}) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.grown == nil {
+		l.grown = make(chan struct{})
 	}
-	return j.latest[max(number-j.dropped, 0):], j.dropped + len(j.latest), j.grown
+	return l.latest[max(number-l.dropped, 0):], l.dropped + len(l.latest), l.grown
 }
 
 func (e entry) event(action events.Action, at time.Time) event {
@@ -107,6 +107,7 @@ var eventFilters = filterSet[event]{
 	"container": func(e event, value string) bool {
 		return strings.HasPrefix(e.ID, value) || strings.HasPrefix(e.Actor.Attributes["name"], value)
 	},
+	// There are no events about networks or volumes.
 	"network": func(event, string) bool { return false },
 	"volume":  func(event, string) bool { return false },
 }
@@ -160,7 +161,8 @@ func periodOf(r *http.Request, now time.Time) (since, until time.Time, err error
 			continue
 		}
 		seconds, err := strconv.ParseFloat(text, 64)
-		if isValid := err == nil && seconds >= 0 && seconds < 1<<33; !isValid {
+		const maxSeconds = 1 << 33 // in the year 2242; much later times would overflow UnixNano
+		if isValid := err == nil && seconds >= 0 && seconds < maxSeconds; !isValid {
 			return since, until, httpError{http.StatusBadRequest, fmt.Sprintf("invalid value for %s: write seconds since 1970", name)}
 		}
 		*at = time.UnixMicro(int64(seconds * 1e6))

@@ -17,8 +17,8 @@ type filters map[string][]string
 
 // These limits bound the work for one request, because each value is tested against each container.
 const (
-	maxValues  = 64
-	maxPattern = 128
+	maxFilterValues  = 64
+	maxPatternLength = 128
 )
 
 // parseFilters reads the filters of a request. It accepts both of Docker's encodings: {"label":["a"]} and {"label":{"a":true}}.
@@ -35,8 +35,8 @@ func parseFilters(r *http.Request) (filters, error) {
 		}
 	}
 
-	if len(slices.Concat(slices.Collect(maps.Values(all))...)) > maxValues {
-		return nil, httpError{http.StatusBadRequest, fmt.Sprintf("invalid filter: it has more than %d values", maxValues)}
+	if len(slices.Concat(slices.Collect(maps.Values(all))...)) > maxFilterValues {
+		return nil, httpError{http.StatusBadRequest, fmt.Sprintf("invalid filter: it has more than %d values", maxFilterValues)}
 	}
 	return all, nil
 }
@@ -83,7 +83,7 @@ func hasLabel(labels map[string]string, filter string) bool {
 // matchesPattern reports whether text equals pattern, or matches it as a regular expression. A pattern that is too long or has counted repetitions is
 // only compared literally, because it could take seconds to compile.
 func matchesPattern(text, pattern string) bool {
-	if text == pattern || len(pattern) > maxPattern || strings.Contains(pattern, "{") {
+	if text == pattern || len(pattern) > maxPatternLength || strings.Contains(pattern, "{") {
 		return text == pattern
 	}
 	matched, _ := regexp.MatchString(pattern, text) // as in Docker, an invalid pattern matches nothing

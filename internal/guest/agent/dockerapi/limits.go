@@ -12,7 +12,7 @@ import (
 // This file limits the resources that a slow or misbehaving client of the socket can tie up.
 
 const (
-	maxHeader      = 16 << 10 // includes the URL, and so the filters
+	maxHeaderBytes = 16 << 10 // includes the URL, and so the filters
 	maxConnections = 512
 	// writeTimeout aborts a response that the client doesn't read.
 	writeTimeout = 30 * time.Second

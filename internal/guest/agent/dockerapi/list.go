@@ -32,7 +32,7 @@ type replicaInstance struct {
 // rank returns the sort key for choosing among the instances of one replica. The highest wins: running before stopped, then promoted (active) before
 // not promoted, then newer before older.
 func (i replicaInstance) rank() []int {
-	rank := []int{0, 0, i.tags.Generation}
+	rank := []int{0, 0, i.tags.Generation} // is running, is promoted, generation
 	if stateOf(i.Instance) != container.StateExited {
 		rank[0] = 1
 	}
@@ -68,15 +68,15 @@ const (
 
 // carryOver copies entries from the previous list if they were serving and are only temporarily out of service, unless another replica of the same
 // App is serving. When the last container of a route disappears, a proxy deletes the route and responds with 404. If the container stays listed,
-// clients wait for the update instead.
-func (p *containerList) carryOver(previous *containerList, now time.Time, causeFor func(entry) outageCause) {
+// clients wait for the update instead. causeFor tells why an entry has stopped serving.
+func (list *containerList) carryOver(previous *containerList, now time.Time, causeFor func(entry) outageCause) {
 	served := map[string]bool{}
-	for _, e := range p.entries {
-		served[e.app] = served[e.app] || e.serves()
+	for _, e := range list.entries {
+		served[e.app] = served[e.app] || e.isServing()
 	}
 
 	for id, e := range previous.entries {
-		if !e.serves() || served[e.app] {
+		if !e.isServing() || served[e.app] {
 			continue
 		}
 
@@ -86,13 +86,13 @@ func (p *containerList) carryOver(previous *containerList, now time.Time, causeF
 		}
 
 		// An apply can release its lock before the instance that it has started has passed its own first health check. Keep the entry until then.
-		awaitsCheck := p.entries[id].health == container.Starting && p.entries[id].started.Before(e.lastLockedAt)
+		awaitsCheck := list.entries[id].health == container.Starting && list.entries[id].started.Before(e.lastLockedAt)
 		if cause == causeUpdate || cause == causeNodeUnreachable || awaitsCheck {
-			if p.entries[id].isClosed() {
-				e = e.closed()
+			if list.entries[id].hasClosedAddress() { // the update has hidden the container's address, so the old entry must not reveal it
+				e = e.withClosedAddress()
 			}
-			p.entries[id] = e
-			p.mayChangeSoon = true
+			list.entries[id] = e
+			list.mayChangeSoon = true
 		}
 	}
 }
@@ -100,30 +100,30 @@ func (p *containerList) carryOver(previous *containerList, now time.Time, causeF
 // assumedPrevious returns a substitute for the previous list, for use in the agent's first poll. It assumes that every container was serving, because
 // an update in progress may have stopped a service whose labels define Traefik middlewares that other routes need. The entries are closed (given an
 // unreachable address), because their addresses may belong to another version by now.
-func (p *containerList) assumedPrevious() *containerList {
+func (list *containerList) assumedPrevious() *containerList {
 	before := &containerList{entries: map[string]entry{}}
-	for id, e := range p.entries {
+	for id, e := range list.entries {
 		e.state = container.StateRunning
 		e.health = ""
-		before.entries[id] = e.closed()
+		before.entries[id] = e.withClosedAddress()
 	}
 	return before
 }
 
 // sorted returns the entries newest first, as Docker does.
-func (p *containerList) sorted() []entry {
-	return slices.SortedFunc(maps.Values(p.entries), func(a, b entry) int { return cmp.Or(b.created.Compare(a.created), cmp.Compare(a.name, b.name)) })
+func (list *containerList) sorted() []entry {
+	return slices.SortedFunc(maps.Values(list.entries), func(a, b entry) int { return cmp.Or(b.created.Compare(a.created), cmp.Compare(a.name, b.name)) })
 }
 
 // find looks up a container by its ID, its name or a unique prefix of its ID. It also accepts a host name, which is how a client in a container looks
 // itself up. It returns false if there is no match or more than one.
-func (p *containerList) find(text string) (entry, bool) {
+func (list *containerList) find(text string) (entry, bool) {
 	for _, matches := range []func(entry) bool{
 		func(e entry) bool { return e.id == text || e.name == strings.TrimPrefix(text, "/") },
 		func(e entry) bool { return e.hostname == text },
 		func(e entry) bool { return strings.HasPrefix(e.id, text) },
 	} {
-		found := slices.DeleteFunc(slices.Collect(maps.Values(p.entries)), func(e entry) bool { return !matches(e) })
+		found := slices.DeleteFunc(slices.Collect(maps.Values(list.entries)), func(e entry) bool { return !matches(e) })
 		if len(found) > 0 {
 			return found[0], len(found) == 1
 		}

@@ -137,7 +137,7 @@ func TestTheLastServerOfARouteStaysWhileItMayReturn(t *testing.T) {
 
 func TestAKeptEntryIsClosedIfItsInstanceIsOrTheAgentHasJustStarted(t *testing.T) {
 	t.Parallel()
-	up := entry{id: "a", app: "web", state: container.StateRunning, joins: "vpn"}
+	up := entry{id: "a", app: "web", state: container.StateRunning, networkOwnerID: "vpn"}
 	down := entry{id: "a", app: "web", state: container.StateExited, health: container.Unhealthy}
 	for name, c := range map[string]struct {
 		before *containerList
@@ -145,12 +145,12 @@ func TestAKeptEntryIsClosedIfItsInstanceIsOrTheAgentHasJustStarted(t *testing.T)
 		closed bool
 	}{
 		"an ordinary update": {pictureOf(up), down, false},
-		"a closed instance":  {pictureOf(up), down.closed(), true},
+		"a closed instance":  {pictureOf(up), down.withClosedAddress(), true},
 		"a new agent":        {pictureOf(down).assumedPrevious(), down, true},
 	} {
 		p := pictureOf(c.now)
 		p.carryOver(c.before, time.Time{}, func(entry) outageCause { return causeUpdate })
-		if got := p.entries["a"]; !got.serves() || got.isClosed() != c.closed || (got.joins == "") != c.closed {
+		if got := p.entries["a"]; !got.isServing() || got.hasClosedAddress() != c.closed || (got.networkOwnerID == "") != c.closed {
 			t.Errorf("%s: got %+v", name, got)
 		}
 	}

@@ -37,8 +37,8 @@ const (
 // poll holds the state of a single call to [Agent.Poll].
 type poll struct {
 	*Agent
-	previous *containerList  // the list from the last successful poll
-	locked   map[string]bool // results of isLocked, keyed by owner
+	previous  *containerList  // the list from the last successful poll
+	lockCache map[string]bool // results of isLocked, keyed by owner
 
 	// These maps replace the Agent's maps if the poll succeeds. They are built from scratch, which drops the entries of deleted instances.
 	nextAddresses map[string]cachedAddress
@@ -68,7 +68,7 @@ func (a *Agent) Poll(ctx context.Context) error {
 	}
 
 	p := poll{
-		Agent: a, previous: a.containers.Load(), locked: map[string]bool{},
+		Agent: a, previous: a.containers.Load(), lockCache: map[string]bool{},
 		nextAddresses: map[string]cachedAddress{}, nextStarts: map[string]startHistory{},
 	}
 	next := p.buildList(ctx, instances)
@@ -111,8 +111,8 @@ func (p poll) buildList(ctx context.Context, instances []incus.Instance) *contai
 			e.health = ""
 			list.mayChangeSoon = true
 		}
-		if l, _ := listing.Of(replica.Config); l.Closed {
-			e = e.closed()
+		if l, _ := listing.Of(replica.Config); l.Closed { // an update wants the service to keep its routes, but to get no requests
+			e = e.withClosedAddress()
 		}
 		list.entries[id] = e
 	}
@@ -125,12 +125,12 @@ func (p poll) buildList(ctx context.Context, instances []incus.Instance) *contai
 
 	// Carry over the containers that are only temporarily out of service, so that a proxy doesn't delete their routes.
 	previous := p.previous
-	if previous.entries == nil {
+	if previous.entries == nil { // this is the first poll
 		previous = list.assumedPrevious()
 	}
 	list.carryOver(previous, p.clock.Now(), func(e entry) outageCause {
 		switch {
-		case hidden[e.id]: // never keep a hidden container, even during an update; see isHidden
+		case hidden[e.id]: // never keep a hidden container, even during an update; its route might lack its login
 		case unreachable[e.instance]:
 			return causeNodeUnreachable
 		case p.isLocked(ctx, e.owner):
@@ -144,11 +144,11 @@ func (p poll) buildList(ctx context.Context, instances []incus.Instance) *contai
 // isLocked reports whether an apply or a backup may hold the lock of the stack or App owner, and so may be stopping or replacing its instances. The
 // result is cached for the rest of the poll.
 func (p poll) isLocked(ctx context.Context, owner string) bool {
-	if _, isKnown := p.locked[owner]; !isKnown {
+	if _, isKnown := p.lockCache[owner]; !isKnown {
 		leases := lease.Leases{Profiles: lease.ProfilesOf(p.incus), Project: p.settings.LockProject, Clock: p.clock}
-		p.locked[owner] = leases.MayBeHeld(ctx, p.settings.Project, owner)
+		p.lockCache[owner] = leases.MayBeHeld(ctx, p.settings.Project, owner)
 	}
-	return p.locked[owner]
+	return p.lockCache[owner]
 }
 
 // addressOf returns the IPv4 address of an instance's device eth0, or the zero value if it has none. A static address is taken from the
@@ -197,7 +197,8 @@ func findEth0Address(state *incus.InstanceState, mac string) netip.Addr {
 func (p poll) healthOf(ctx context.Context, raw incus.Instance, e entry) container.HealthStatus {
 	// A probe that only tests for an open port doesn't count. In Docker, such a service would have no health check, and get its route at once.
 	isCheck := func(probe launcher.Probe) bool { return probe.Listens == 0 }
-	if !instance.IsWatched(raw.Config) || !slices.ContainsFunc(launcher.ParseWatch(raw.Config[launcher.WatchKey]).Probes, isCheck) {
+	runsOwnChecks := instance.IsWatched(raw.Config)
+	if !runsOwnChecks || !slices.ContainsFunc(launcher.ParseWatch(raw.Config[launcher.WatchKey]).Probes, isCheck) {
 		return ""
 	}
 	if raw.Status == incus.StatusReady {

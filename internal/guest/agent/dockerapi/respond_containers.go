@@ -32,7 +32,7 @@ var containerFilters = filterSet[entry]{
 	},
 }
 
-func (p *containerList) listContainers(r *http.Request) ([]container.Summary, error) {
+func (list *containerList) listContainers(r *http.Request) ([]container.Summary, error) {
 	wanted, err := containerFilters.parse(r)
 	if err != nil {
 		return nil, err
@@ -41,7 +41,7 @@ func (p *containerList) listContainers(r *http.Request) ([]container.Summary, er
 	withStopped := queryBool(r, "all") || len(wanted["status"]) > 0 || limit > 0
 
 	all := []container.Summary{}
-	for _, e := range p.sorted() {
+	for _, e := range list.sorted() {
 		isFull := limit > 0 && len(all) == limit
 		if (withStopped || e.isUp()) && !isFull && containerFilters.matchAll(e, wanted) {
 			all = append(all, e.summary())
@@ -111,8 +111,8 @@ func (e entry) openPorts() network.PortMap {
 // networkMode returns the value of Docker's HostConfig.NetworkMode.
 func (e entry) networkMode() string {
 	switch {
-	case e.joins != "":
-		return "container:" + e.joins
+	case e.networkOwnerID != "":
+		return "container:" + e.networkOwnerID
 	case len(e.networks) == 0:
 		return "none"
 	}
@@ -130,16 +130,16 @@ func (e entry) endpoints() map[string]*network.EndpointSettings {
 }
 
 // requestedContainer returns the container that the request's path names, or a 404 error.
-func (p *containerList) requestedContainer(r *http.Request) (entry, error) {
-	e, found := p.find(r.PathValue("id"))
+func (list *containerList) requestedContainer(r *http.Request) (entry, error) {
+	e, found := list.find(r.PathValue("id"))
 	if !found {
 		return e, httpError{http.StatusNotFound, fmt.Sprintf("No such container: %.100s", r.PathValue("id"))}
 	}
 	return e, nil
 }
 
-func (p *containerList) inspectContainer(r *http.Request) (container.InspectResponse, error) {
-	e, err := p.requestedContainer(r)
+func (list *containerList) inspectContainer(r *http.Request) (container.InspectResponse, error) {
+	e, err := list.requestedContainer(r)
 	if err != nil {
 		return container.InspectResponse{}, err
 	}

@@ -39,20 +39,21 @@ func kernelVersion() string {
 func memoryTotal() (size int64) {
 	text, _ := os.ReadFile("/proc/meminfo")
 	_, _ = fmt.Sscanf(string(text), "MemTotal: %d kB", &size)
-	return size << 10
+	return size * 1024
 }
 
-func (a *Agent) info(p *containerList, _ *http.Request) (system.Info, error) {
+// info builds the response to GET /info. The server's ID is a hash of its certificate's fingerprint and the project.
+func (a *Agent) info(list *containerList, _ *http.Request) (system.Info, error) {
 	counts := map[container.ContainerState]int{}
 	images := map[string]bool{}
-	for _, e := range p.entries {
+	for _, e := range list.entries {
 		counts[e.state]++
 		images[e.imageID] = true
 	}
 
 	return system.Info{
 		ID: digestOf(a.settings.Server + "/" + a.settings.Project), Name: a.settings.Name, ServerVersion: dockerVersion,
-		Containers: len(p.entries), ContainersRunning: counts[container.StateRunning], ContainersPaused: counts[container.StatePaused],
+		Containers: len(list.entries), ContainersRunning: counts[container.StateRunning], ContainersPaused: counts[container.StatePaused],
 		ContainersStopped: counts[container.StateExited] + counts[container.StateCreated], Images: len(images),
 		OperatingSystem: platform, OSType: "linux", KernelVersion: kernelVersion(), Architecture: runtime.GOARCH,
 		NCPU: runtime.NumCPU(), MemTotal: memoryTotal(), SystemTime: timeText(time.Now()),
@@ -60,7 +61,8 @@ func (a *Agent) info(p *containerList, _ *http.Request) (system.Info, error) {
 	}, nil
 }
 
-// matchesNetwork reports whether text refers to the network name, either by that name or by a prefix of its ID.
+// matchesNetwork reports whether text refers to the network name, either by that name or by a prefix of its ID. A network's ID is the
+// SHA-256 digest of its name.
 func matchesNetwork(name, text string) bool {
 	const shortID = 12
 	return name == text || (len(text) >= shortID && strings.HasPrefix(digestOf(name), text))
@@ -72,14 +74,14 @@ var networkFilters = filterSet[network.Network]{
 	"id":     func(n network.Network, value string) bool { return strings.HasPrefix(n.ID, value) },
 	"driver": func(n network.Network, value string) bool { return n.Driver == value },
 	"scope":  func(n network.Network, value string) bool { return n.Scope == value },
-	"label":  func(network.Network, string) bool { return false },
+	"label":  func(network.Network, string) bool { return false }, // the networks have no labels
 	"type":   func(_ network.Network, value string) bool { return value == "custom" },
 }
 
 // networks returns the networks that the containers are attached to, sorted by name.
-func (p *containerList) networks() []network.Network {
+func (list *containerList) networks() []network.Network {
 	names := map[string][]string{}
-	for _, e := range p.entries {
+	for _, e := range list.entries {
 		maps.Copy(names, e.networks)
 	}
 
@@ -93,20 +95,20 @@ func (p *containerList) networks() []network.Network {
 	return all
 }
 
-func (p *containerList) listNetworks(r *http.Request) ([]network.Network, error) {
+func (list *containerList) listNetworks(r *http.Request) ([]network.Network, error) {
 	wanted, err := networkFilters.parse(r)
-	return slices.DeleteFunc(p.networks(), func(n network.Network) bool { return !networkFilters.matchAll(n, wanted) }), err
+	return slices.DeleteFunc(list.networks(), func(n network.Network) bool { return !networkFilters.matchAll(n, wanted) }), err
 }
 
-func (p *containerList) inspectNetwork(r *http.Request) (network.Inspect, error) {
-	all := p.networks()
+func (list *containerList) inspectNetwork(r *http.Request) (network.Inspect, error) {
+	all := list.networks()
 	at := slices.IndexFunc(all, func(n network.Network) bool { return matchesNetwork(n.Name, r.PathValue("id")) })
 	if at < 0 {
 		return network.Inspect{}, httpError{http.StatusNotFound, fmt.Sprintf("network %.100s not found", r.PathValue("id"))}
 	}
 
 	found := network.Inspect{Network: all[at], Containers: map[string]network.EndpointResource{}}
-	for _, e := range p.entries {
+	for _, e := range list.entries {
 		if _, isOn := e.networks[found.Name]; isOn && e.isUp() {
 			found.Containers[e.id] = network.EndpointResource{Name: e.name}
 		}
@@ -144,12 +146,12 @@ func (e entry) hasImage(text string) bool {
 
 // inspectImage handles GET /images/{name}/json. An image name can contain slashes, so the route matches every path below /images, and all other paths
 // are rejected here.
-func (p *containerList) inspectImage(r *http.Request) (image.InspectResponse, error) {
+func (list *containerList) inspectImage(r *http.Request) (image.InspectResponse, error) {
 	name, isInspection := strings.CutSuffix(r.PathValue("path"), "/json")
 	if !isInspection {
 		return image.InspectResponse{}, errForbidden
 	}
-	all := p.sorted()
+	all := list.sorted()
 	at := slices.IndexFunc(all, func(e entry) bool { return e.hasImage(name) })
 	if at < 0 {
 		return image.InspectResponse{}, httpError{http.StatusNotFound, fmt.Sprintf("No such image: %.200s", name)}
@@ -163,8 +165,8 @@ func (p *containerList) inspectImage(r *http.Request) (image.InspectResponse, er
 	if tagged := taggedName(e.image); tagged != "" {
 		found.RepoTags = []string{tagged}
 	}
-	if e.digest != "" {
-		found.RepoDigests = []string{repositoryOf(e.image) + "@" + e.digest}
+	if e.imageDigest != "" {
+		found.RepoDigests = []string{repositoryOf(e.image) + "@" + e.imageDigest}
 	}
 	return found, nil
 }

@@ -24,17 +24,17 @@ type startHistory struct {
 }
 
 // withStart returns the history updated with the start time that the current poll has seen.
-func (r startHistory) withStart(started time.Time) startHistory {
+func (h startHistory) withStart(started time.Time) startHistory {
 	switch {
-	case started.Equal(r.started):
-		return r
-	case !r.started.IsZero() && started.Sub(r.started) < shortRun:
-		return startHistory{started, r.shortRuns + 1}
+	case started.Equal(h.started):
+		return h
+	case !h.started.IsZero() && started.Sub(h.started) < shortRun:
+		return startHistory{started, h.shortRuns + 1}
 	}
 	return startHistory{started: started}
 }
 
 // isRestarting reports whether the instance is in a crash loop, and the launcher may still be delaying its program.
-func (r startHistory) isRestarting(now time.Time) bool {
-	return r.shortRuns >= crashLoopRuns && now.Sub(r.started) < delayedStart
+func (h startHistory) isRestarting(now time.Time) bool {
+	return h.shortRuns >= crashLoopRuns && now.Sub(h.started) < delayedStart
 }

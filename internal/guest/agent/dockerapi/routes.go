@@ -23,7 +23,7 @@ type httpError struct {
 	message string
 }
 
-func (r httpError) Error() string { return r.message }
+func (e httpError) Error() string { return e.message }
 
 var errForbidden = httpError{
 	http.StatusForbidden,
@@ -89,7 +89,7 @@ func (a *Agent) handler() http.Handler {
 
 		r.URL.Path = versionPrefix.ReplaceAllString(r.URL.Path, "/")
 		r.URL.RawPath = ""
-		if path.Clean(r.URL.Path) != r.URL.Path {
+		if path.Clean(r.URL.Path) != r.URL.Path { // the path has "..", "//" or the like
 			forbidden.ServeHTTP(w, r)
 			return
 		}

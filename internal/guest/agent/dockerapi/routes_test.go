@@ -25,7 +25,7 @@ func agentOfThree() *Agent {
 	a := New(backup.Settings{}, nil, retry.SystemClock{}, log.New(io.Discard, "", 0))
 	a.containers.Store(pictureOf(
 		entry{
-			id: "ab01", name: "web", hostname: "front", image: "registry.example.net:5000/web:1", digest: "sha256:d1", state: container.StateRunning,
+			id: "ab01", name: "web", hostname: "front", image: "registry.example.net:5000/web:1", imageDigest: "sha256:d1", state: container.StateRunning,
 			health: container.Healthy, labels: map[string]string{"a": "1", "b": "2"}, networks: map[string][]string{"edge": nil},
 		},
 		entry{id: "ab02", name: "db", image: "postgres", state: container.StateRunning, labels: map[string]string{"a": "2"}},

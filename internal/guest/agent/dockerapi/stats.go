@@ -125,11 +125,11 @@ func (a *Agent) streamStats(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 
-	if !r.URL.Query().Has("stream") || queryBool(r, "stream") {
+	if wantsStream := !r.URL.Query().Has("stream") || queryBool(r, "stream"); wantsStream {
 		for out := newStream(w); err == nil && out.send(last); {
 			last, err = a.sampleAfter(r.Context(), last)
 		}
-		return nil
+		return nil // the response has begun, so an error can only end it
 	}
 
 	if e.isUp() && !queryBool(r, "one-shot") {
