@@ -18,9 +18,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// container implements backups.Machine with the real file system and processes of the agent's container. The interface documents the methods.
+// container implements backups.Machine with the real file system and processes of the agent's container.
 type container struct{ backup.Secrets }
 
+// Measure counts the regular files below folder and their disk space, and finds the earliest ctime of any file or folder.
 func (container) Measure(ctx context.Context, folder string) (backups.Usage, error) {
 	u := backups.Usage{Changed: time.Now()}
 	err := filepath.WalkDir(folder, func(file string, entry fs.DirEntry, err error) error {
@@ -34,13 +35,14 @@ func (container) Measure(ctx context.Context, folder string) (backups.Usage, err
 		if entry.Type().IsRegular() {
 			u.Files++
 			// Count the allocated 512-byte blocks, and divide a file's size among its hard links.
-			u.Bytes += uint64(info.Blocks) * 512 / max(uint64(info.Nlink), 1) //nolint:unconvert // Nlink has 32 bits on ARM //nolint:unconvert
+			u.Bytes += uint64(info.Blocks) * 512 / max(uint64(info.Nlink), 1) //nolint:unconvert // Nlink has 32 bits on ARM
 		}
 		return nil
 	})
 	return u, err
 }
 
+// Sync flushes the whole file system that contains folder to disk.
 func (container) Sync(folder string) error {
 	file, err := os.Open(folder)
 	if err != nil {
@@ -75,6 +77,8 @@ func (container) RemoveAll(folder string) error { return os.RemoveAll(folder) }
 
 func (container) MakeFolder(folder string) error { return os.MkdirAll(folder, 0o755) }
 
+// Lock takes a flock on the file with the given name, and creates the file if necessary. It waits while another process has the lock, except in the
+// mode backups.IfFree, which returns backups.ErrInUse instead.
 func (container) Lock(ctx context.Context, name string, lockMode backups.LockMode) (unlock func(), err error) {
 	if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
 		return nil, err

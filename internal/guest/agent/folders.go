@@ -18,7 +18,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
-// This file implements the methods of backups.Machine that inspect mounts, and that move restored files into a folder of the server.
+// This file implements the methods of backups.Machine that inspect mounts, and that move restored files into a folder of the Incus server
+// which is mounted in the agent's container.
 
 // unescapeMountPath decodes the octal escapes in the paths of /proc/self/mountinfo.
 var unescapeMountPath = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace
@@ -26,13 +27,14 @@ var unescapeMountPath = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "
 // mountTable maps each mount point to a description of what is mounted there: the file system type, and the root of the mount within that file
 // system. Device numbers are not used, because they change with each boot.
 func mountTable() (map[string]string, error) {
+	const rootField, mountPointField = 3, 4 // see proc_pid_mountinfo(5)
 	text, err := os.ReadFile("/proc/self/mountinfo")
 	all := map[string]string{}
 	for line := range strings.Lines(string(text)) {
 		mount, rest, _ := strings.Cut(line, " - ")
 		kind, _, _ := strings.Cut(rest, " ")
-		if fields := strings.Split(mount, " "); len(fields) > 4 {
-			all[unescapeMountPath(fields[4])] = kind + " " + unescapeMountPath(fields[3])
+		if fields := strings.Split(mount, " "); len(fields) > mountPointField {
+			all[unescapeMountPath(fields[mountPointField])] = kind + " " + unescapeMountPath(fields[rootField])
 		}
 	}
 	return all, err
@@ -47,7 +49,8 @@ func (container) CheckMounted(folder string) error {
 	return err
 }
 
-// Mounts describes the file system mounted at folder and those mounted below it, except for ZFS snapshots.
+// Mounts describes the file system mounted at folder and those mounted below it, except for ZFS snapshots. The keys are paths relative to folder,
+// with "/" for folder itself.
 func (container) Mounts(folder string) (backup.Mounts, error) {
 	table, err := mountTable()
 	all := backup.Mounts{"/": table[folder]}
@@ -113,7 +116,7 @@ func (c container) Merge(from, to string) error {
 		if errors.Is(err, unix.EINVAL) { // NFS doesn't support RENAME_NOREPLACE, but Linux has already checked that the target doesn't exist
 			err = unix.Rename(source, target)
 		}
-		if errors.Is(err, fs.ErrExist) {
+		if errors.Is(err, fs.ErrExist) { // keep what exists, but descend if both are folders
 			err = nil
 			if existing, statErr := os.Lstat(target); statErr == nil && existing.IsDir() && entry.IsDir() {
 				err = c.Merge(source, target)

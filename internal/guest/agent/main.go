@@ -28,8 +28,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// shutdownTimeout is how long a backup agent may take after SIGTERM to unfreeze instances and to send its ping. It doesn't wait for the rest of the
-// cleanup, because Incus rejects those requests while it is stopping the agent.
+// shutdownTimeout is how long a backup agent may take after SIGTERM to unfreeze instances and to report to the user's ping_url. It doesn't wait for
+// the rest of the cleanup, because Incus rejects those requests while it is stopping the agent.
 const shutdownTimeout = 8 * time.Second
 
 func main() {
@@ -60,8 +60,8 @@ func exitOn(err error) {
 func runBackup(s backup.Secrets, client *incus.Client) {
 	p := backups.New(s, backups.Env{Machine: container{s}, Incus: client, Clock: retry.SystemClock{}, Pings: http.DefaultTransport, Log: log.Default()})
 	err := runBackupCommand(p, os.Args[1:])
-	if status, is := err.(*exec.ExitError); is { //nolint:errorlint // only from `backup restic`, where restic has already printed the error
-		os.Exit(max(status.ExitCode(), 1))
+	if status, ok := err.(*exec.ExitError); ok { //nolint:errorlint // only from `backup restic`, where restic has already printed the error
+		os.Exit(max(status.ExitCode(), 1)) // the code is -1 if a signal has killed restic
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, p.Masked(err))
@@ -109,6 +109,7 @@ func runBackupCommand(p *backups.Process, args []string) error {
 	defer stop()
 
 	switch {
+	// `backup restic ARGUMENT...` lets the user run restic with the agent's repository and secrets.
 	case len(args) > 0 && args[0] == "restic":
 		cmd := container{p.Secrets}.command(ctx, args[1:])
 		cmd.Stdin = os.Stdin
@@ -126,7 +127,8 @@ func serve(ctx context.Context, p *backups.Process) error {
 	// restic considers a lock stale if the lock has restic's own host name and its process is not visible. The host name must therefore be unique
 	// among all agents that share a repository.
 	name := p.Settings.Origin() + "-" + p.Settings.Instance
-	if err := syscall.Sethostname([]byte(name[:min(len(name), 63)])); err != nil {
+	const maxHostnameLength = 63
+	if err := syscall.Sethostname([]byte(name[:min(len(name), maxHostnameLength)])); err != nil {
 		return err
 	}
 
@@ -135,7 +137,7 @@ func serve(ctx context.Context, p *backups.Process) error {
 	}
 
 	context.AfterFunc(ctx, func() {
-		_ = syscall.Kill(-1, syscall.SIGTERM) // also stop the container's other processes, such as `backup now`
+		_ = syscall.Kill(-1, syscall.SIGTERM) // -1 means all other processes of the container, such as `backup now`
 		time.AfterFunc(shutdownTimeout, func() { os.Exit(0) })
 	})
 	return p.Serve(ctx)

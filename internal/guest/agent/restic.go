@@ -24,7 +24,7 @@ import (
 func (c container) environment() []string {
 	repository := c.Settings.Repository
 	if c.Settings.Folder() != "" {
-		repository = backup.LocalFolder
+		repository = backup.LocalFolder // the repository is a folder of the server, which is mounted here
 	}
 
 	all := append(os.Environ(), "RESTIC_REPOSITORY="+repository, "XDG_CACHE_HOME=/var/cache")
@@ -60,7 +60,7 @@ func (c container) Restic(ctx context.Context, call backups.Call) ([]byte, error
 		cmd.Stdout = call.Output
 	}
 
-	// If the caller has asked for progress, print a progress line every ten seconds. That is too little output to exceed stallBytesPerSecond.
+	// If the caller has asked for progress, print a progress line every ten seconds. These lines are too few to hide a stall from awaitStall.
 	if call.Arguments[0] == "restore" && os.Getenv(backup.ProgressVariable) != "" {
 		cmd.Env = append(cmd.Env, "RESTIC_PROGRESS_FPS=0.1") // overrides --quiet
 		cmd.Stdout = os.Stdout
@@ -77,7 +77,8 @@ func (c container) Restic(ctx context.Context, call backups.Call) ([]byte, error
 	go func() { stderr.CloseWithError(cmd.Wait()) }()
 
 	lines := bufio.NewScanner(messages)
-	for lines.Buffer(nil, 1<<30); lines.Scan(); {
+	const maxLineBytes = 1 << 30
+	for lines.Buffer(nil, maxLineBytes); lines.Scan(); {
 		if ctx.Err() == nil {
 			call.Hear(lines.Text())
 		}

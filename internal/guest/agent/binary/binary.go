@@ -10,6 +10,7 @@ import (
 //go:embed built
 var built embed.FS
 
+// builds reuses the code that unpacks the launcher, the provider's other embedded program.
 var builds = launcher.Packed{Files: built, Name: "agent", What: "backup agent"}
 
 // For returns the agent's build for an architecture, given by its Incus name.
