@@ -30,7 +30,7 @@ func Adapted(device, changes map[string]string) map[string]string {
 
 // AsWritten undoes Adapted: it returns the device as the user has configured it.
 func AsWritten(device map[string]string) map[string]string {
-	originals := map[string]string{KeyFitted: ""}
+	originals := map[string]string{KeyFitted: ""} // the empty value makes withChanges remove the tag itself
 	if device[KeyFitted] == "" || json.Unmarshal([]byte(device[KeyFitted]), &originals) != nil {
 		return device
 	}
@@ -43,7 +43,7 @@ func AdaptedLike(existing, device map[string]string) map[string]string {
 	if json.Unmarshal([]byte(existing[KeyFitted]), &changes) != nil {
 		return device
 	}
-	for key := range changes {
+	for key := range changes { // the tag names the changed keys, but holds their original values
 		changes[key] = existing[key]
 	}
 	return Adapted(device, changes)

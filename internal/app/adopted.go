@@ -28,7 +28,7 @@ type FolderUse struct {
 	Adopted     bool
 }
 
-// FolderUses returns the server folders that the given devices mount or have adopted. It leaves out system paths; see ServerData.
+// FolderUses returns the server folders that the given devices mount or have adopted. It leaves out system paths such as /etc.
 func FolderUses(owner string, devices map[string]map[string]string) (all []FolderUse) {
 	for _, device := range devices {
 		if folder, isData := ServerData(device); isData {

@@ -2,7 +2,7 @@ package app
 
 // An agent is a helper instance that the provider runs to take backups, to monitor the workloads, or to serve the Docker API.
 
-// Keys of the tags that hold an agent's settings, as JSON. A backup agent stores its settings in KeyAgent.
+// Keys of the tags that hold an agent's settings, as JSON. A backup agent's tag is KeyAgent, among the backup tags.
 const (
 	KeyMonitor      = TagPrefix + "monitor"
 	KeyDockerSocket = TagPrefix + "docker-socket"

@@ -12,8 +12,8 @@ import (
 // The provider stores a resource's Terraform arguments in the instance tag KeyArguments, so that an import or a data source can read them from the
 // server. The tag's value is PackedFormat, followed by gzipped JSON in Base64.
 
-// PackedFormat is the prefix of the value of KeyArguments for an App or an instance. The number is the Format in which the encoding last changed.
-// Format 0 used the same prefix.
+// PackedFormat is the prefix of the value of KeyArguments for an App or an instance. The number is the Format (the version of the stored
+// data) in which the encoding last changed. Format 0 used the same prefix.
 const PackedFormat = "1:"
 
 // UnpackArguments decodes the value of KeyArguments. The result is a JSON object with the fields "type" and "value", as in Terraform's protocol.

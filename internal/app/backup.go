@@ -9,6 +9,8 @@ import (
 
 // This file defines the backup settings of an App and the tags that store them. Backups are taken by an agent: a helper instance that has no access
 // to the Terraform configuration, and finds out from these tags what to back up.
+//
+// A type that is "part of Format" is stored on the server, so its JSON must stay compatible.
 
 // Keys of the tags that concern backups.
 const (
@@ -16,7 +18,7 @@ const (
 	KeyBackup = TagPrefix + "backup"
 	// KeyAgent is set on a backup agent and holds its settings, as JSON.
 	KeyAgent = TagPrefix + "agent"
-	// KeyThaws is set on a backup agent that resumes paused instances when the deadline of the pause has passed; see temporary.Freeze.
+	// KeyThaws is set on a backup agent that resumes instances that were paused for a snapshot, once the deadline of the pause has passed.
 	KeyThaws = TagPrefix + "thaws"
 	// KeyRestoring is set on a volume from its restore until an apply succeeds. It names the backup that was restored.
 	KeyRestoring = TagPrefix + "restoring"
@@ -28,7 +30,7 @@ const (
 )
 
 // KeyHaltedBackup overrides KeyBackup if the backup settings change while the App has `running = false`, until an apply starts the instance again.
-// KeyBackup itself can't be updated then, because it is part of the instance's hashes, which only a rollout changes.
+// KeyBackup itself can't be updated then: it is covered by the hashes of the instance's settings, and only a rollout rewrites those hashes.
 const KeyHaltedBackup = TagPrefix + "halted-backup"
 
 // BackupPoint returns the restore point name for the backup with the given ID.

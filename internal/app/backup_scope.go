@@ -8,22 +8,22 @@ import (
 )
 
 // A backup covers the volumes of an App or a stack by default. This file defines how the user adds folders to that and excludes files from it. A
-// volume's "key" is its name in the configuration (see KeyVolume), and a "share" is an NFS or SMB export.
+// volume's "key" is its name in the Terraform configuration or the Compose file, and a "share" is an NFS or SMB export.
 
-// Scope lists the additional repositories, the additional folders and the exclusions of a backup. Its JSON names are part of Format.
+// Scope lists the additional repositories, the additional folders and the exclusions of a backup. Its JSON is stored in a tag.
 type Scope struct {
 	AlsoTo  []string `json:"also_to,omitempty"` // names of additional homelabops_backup resources
 	Folders []string `json:"folders,omitempty"` // folders on the server or on a share
 	// Each entry of Exclude is either a volume key, or a pattern that begins with a volume key or with one of Folders.
 	Exclude       []string `json:"exclude,omitempty"`
 	ExcludeCaches bool     `json:"exclude_caches,omitempty"`
-	// Shared is the stack's folder in shared storage, which has a subfolder for each volume key. It is also listed in Folders.
+	// Shared is the stack's folder in shared storage (which all nodes can reach). It has a subfolder for each volume key, and is also listed in Folders.
 	Shared string `json:"shared,omitempty"`
 }
 
 // WithShared returns a copy of b that also covers folder, a stack's folder in shared storage. It returns b unchanged if backups are off or folder is empty.
 func (b Backup) WithShared(folder string) Backup {
-	if b.To == "" || folder == "" {
+	if isBackupOff := b.To == ""; isBackupOff || folder == "" {
 		return b
 	}
 
@@ -71,7 +71,7 @@ func (s Scope) FolderOf(source string) string {
 var systemPath = regexp.MustCompile(`^/(dev|etc|lib|proc|run|sys|usr|var/run)(/|$)`)
 
 // ServerData returns the server path that a device mounts, if that path may hold the user's data. It returns false for system paths, for devices that
-// the provider has added (see KeyPartOf), and for devices that don't mount a server path.
+// the provider has added itself (they have the tag KeyPartOf), and for devices that don't mount a server path.
 func ServerData(device map[string]string) (source string, ok bool) {
 	if !IsHostPath(device) || device[KeyPartOf] != "" || systemPath.MatchString(device["source"]) {
 		return "", false

@@ -1,11 +1,11 @@
 package app
 
 // Source tells a backup agent how to back up an App whose instances form a cluster, such as PostgreSQL. With this description, the agent needs no
-// knowledge of the App types. Its JSON names are part of Format.
+// knowledge of the App types. Its JSON is stored in an instance tag, and must stay compatible.
 type Source struct {
 	// Command finds a member to back up: it exits with status 0 in a member that has all acknowledged writes.
 	Command []string `json:"command"`
-	// Volume is the key (see KeyVolume) of the volume that holds the data.
+	// Volume names the volume that holds the data, by its key in the resource's volumes argument.
 	Volume string `json:"volume"`
 	// Logs is the folder of the write-ahead log within that volume, if there is one. One path element may be "*".
 	Logs string `json:"logs,omitempty"`

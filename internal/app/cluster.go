@@ -16,7 +16,7 @@ import (
 // Keys of the tags of fences, links, and workloads that move between nodes.
 const (
 	KeyFence      = TagPrefix + "fence"       // on a fence: <project>/<stack>
-	KeyAbandoned  = TagPrefix + "abandoned"   // on a fence: an inventory.Abandoned, as JSON
+	KeyAbandoned  = TagPrefix + "abandoned"   // on a fence whose node the stack has abandoned: an inventory.Abandoned, as JSON
 	KeyMove       = TagPrefix + "move"        // on the volumes of a stack that is moving to another node; see volume.Transfer
 	KeyAvoids     = TagPrefix + "avoids"      // on an instance of an App: the nodes that were drained when it was created
 	KeyLink       = TagPrefix + "link"        // on a link: the name of its bridge
@@ -33,7 +33,10 @@ const KeyNetwork = TagPrefix + "network"
 func NetworkOwner(name string) string { return "network." + name }
 
 // LinkName returns the instance name of a bridge's link on a node. node is empty on a standalone server.
-func LinkName(bridge, node string) string { return StableName(bridge+"-link", node == "", node) }
+func LinkName(bridge, node string) string {
+	isOnlyLink := node == ""
+	return StableName(bridge+"-link", isOnlyLink, node)
+}
 
 const fencePrefix = "homelab-ops-fence-"
 
@@ -53,7 +56,9 @@ func SubstituteName(usual, node string) string { return usual + "-on-" + hostLab
 
 // UsualName is the inverse of SubstituteName. The name of any other instance of the App is returned unchanged.
 func UsualName(app, instance, node string) string {
-	if usual := strings.TrimSuffix(instance, SubstituteName("", node)); strings.HasPrefix(usual, app) {
+	suffix := SubstituteName("", node)
+	// The prefix test keeps the suffix if it is part of the App's own name.
+	if usual := strings.TrimSuffix(instance, suffix); strings.HasPrefix(usual, app) {
 		return usual
 	}
 	return instance

@@ -20,7 +20,9 @@ func DatabaseHosts(environment map[string]string) (hosts []string) {
 		if !namesDatabaseHost || localDatabase.MatchString(value) {
 			continue
 		}
-		if host := hostInValue.FindStringSubmatch(value)[1]; strings.Trim(host, "%.") != "" && !localDatabase.MatchString(host) {
+		host := hostInValue.FindStringSubmatch(value)[1]
+		isHostName := strings.Trim(host, "%.") != "" // not empty, and not just "%" or "."
+		if isHostName && !localDatabase.MatchString(host) {
 			hosts = append(hosts, strings.ToLower(host))
 		}
 	}

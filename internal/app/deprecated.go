@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// This file keeps the provider compatible with instances and volumes whose tags were written in format 0 (see Format). It is the only code that reads
-// such tags: Current converts them in memory, so that all other code sees the current format.
+// This file keeps the provider compatible with instances and volumes whose tags were written in format 0, the first version of the stored data. It
+// is the only code that reads such tags: Current converts them in memory, so that all other code sees the current format.
 
 // DeprecatedReplicaVariable is the former name of the variable HOMELABOPS_REPLICA. Instances get both.
 const DeprecatedReplicaVariable = "HOMELABOPS_MEMBER"
@@ -18,14 +18,15 @@ const Format0Hash = "0:"
 
 // Keys of the tags that exist only in format 0.
 const (
-	keyMember       = TagPrefix + "member"
-	keyHot          = TagPrefix + "hot"
-	keyHealthySince = TagPrefix + "healthy-since"
+	keyMember       = TagPrefix + "member"        // now KeyReplica
+	keyHot          = TagPrefix + "hot"           // now KeyInPlace, the hash of the settings that can be updated in place
+	keyHealthySince = TagPrefix + "healthy-since" // has no successor
 )
 
 // IsFormat0 reports whether the tags of an instance or a volume are in format 0.
 func IsFormat0(config map[string]string) bool {
-	return !isCount(config[KeyFormat]) && config[KeyInPlace] == "" && (config[keyMember] != "" || config[keyHot] != "")
+	hasCurrentTags := isNonNegativeInt(config[KeyFormat]) || config[KeyInPlace] != ""
+	return !hasCurrentTags && (config[keyMember] != "" || config[keyHot] != "")
 }
 
 // Current returns the configuration of an instance or a volume with its tags converted to the current format. It never modifies config, and returns
@@ -40,6 +41,7 @@ func Current(config map[string]string) map[string]string {
 		delete(converted, key)
 	}
 	converted[KeyFormat], converted[KeyReplica] = FormatTag, cmp.Or(config[KeyReplica], config[keyMember])
+	// Mark both hashes of the instance's settings as format 0, without doubling the prefix.
 	for key, hash := range map[string]string{KeySpec: config[KeySpec], KeyInPlace: config[keyHot]} {
 		if hash != "" {
 			converted[key] = Format0Hash + strings.TrimPrefix(hash, Format0Hash)
@@ -50,6 +52,7 @@ func Current(config map[string]string) map[string]string {
 	convertJSONTag(converted, KeyLoading, convertUpstreams)
 	convertJSONTag(converted, KeyHeld, func(held map[string]any) { convertSuspension(held, config) })
 
+	// Format 0 named the upstreams (the Apps that this App depends on) inside the tag KeyBinding. They now have their own tag.
 	var binding struct{ Upstreams map[string]string }
 	if json.Unmarshal([]byte(config[KeyBinding]), &binding) == nil && len(binding.Upstreams) > 0 {
 		converted[KeyUses] = UsesTag(binding.Upstreams)
@@ -69,8 +72,9 @@ func convertJSONTag[T any](config map[string]string, key string, change func(T))
 	}
 }
 
-// convertUpstreams renames the format 0 fields in the value of KeyUpstreams or KeyLoading. It also accepts a value in the current format, because
-// applying an upstream App rewrites this tag on the instances that use it, without converting their other tags.
+// convertUpstreams renames the format 0 fields in the value of KeyUpstreams or KeyLoading, which list the replicas of the Apps that an instance
+// depends on. It also accepts a value in the current format, because applying such an upstream App rewrites this tag on the instances that use it,
+// without converting their other tags.
 func convertUpstreams(upstreams map[string]map[string]any) {
 	for _, upstream := range upstreams {
 		renameField(upstream, "members", "replicas")

@@ -6,7 +6,7 @@ import (
 )
 
 // ImageConfig is the configuration of an OCI container image, which describes how its software runs. It is stored as JSON in the tag KeyImageConfig,
-// so its field names are part of Format.
+// so its field names must not change.
 type ImageConfig struct {
 	Digest     string // digest of the manifest or index that the image's name referred to, "sha256:…"
 	Entrypoint []string
@@ -37,7 +37,7 @@ type ImageHealth struct {
 }
 
 // Timing holds the schedule of the health checks that an instance runs on itself between applies, and the point at which it counts as unhealthy. The
-// fields correspond to the options of Docker's HEALTHCHECK, and 0 selects the default. Its JSON names are part of Format.
+// fields correspond to the options of Docker's HEALTHCHECK, and 0 selects the default. Its JSON is stored in tags, and must stay compatible.
 type Timing struct {
 	Interval      time.Duration `json:"interval,omitempty"`
 	Retries       int           `json:"retries,omitempty"`

@@ -26,7 +26,8 @@ func (t InvalidTag) Explain(project, instance string) string {
 
 // InvalidTags returns the tags of an instance that can't be parsed.
 func InvalidTags(config map[string]string) []InvalidTag {
-	config = Current(config)
+	const removeTag = ""     // as the repaired value
+	config = Current(config) // converts the tags of older providers
 	var all []InvalidTag
 	check := func(key string, valid bool, repaired string) {
 		if !valid {
@@ -36,17 +37,17 @@ func InvalidTags(config map[string]string) []InvalidTag {
 
 	// The instance's environment variables have a second copy of the replica and the generation.
 	identity := IdentityOf(config)
-	check(KeyFormat, config[KeyFormat] == "" || isCount(config[KeyFormat]), "")
+	check(KeyFormat, config[KeyFormat] == "" || isNonNegativeInt(config[KeyFormat]), removeTag)
 	check(KeyReplica, config[KeyReplica] != "", cmp.Or(identity.Replica, "0"))
-	check(KeyGeneration, isCount(config[KeyGeneration]), strconv.Itoa(identity.Generation))
-	// Repair an invalid phase as Active, which loses nothing. A candidate would be deleted, and its data would be rolled back.
+	check(KeyGeneration, isNonNegativeInt(config[KeyGeneration]), strconv.Itoa(identity.Generation))
+	// Repair an invalid phase as Active, which loses nothing. As a Candidate, the instance would be deleted, and its data would be rolled back.
 	check(KeyPhase, config[KeyPhase] == string(Candidate) || config[KeyPhase] == string(Active), string(Active))
-	check(KeyTerm, config[KeyTerm] == "" || isCount(config[KeyTerm]), "")
+	check(KeyTerm, config[KeyTerm] == "" || isNonNegativeInt(config[KeyTerm]), removeTag) // the sequence number of the App's lock at the instance's creation
 	return all
 }
 
-// isCount reports whether text is a non-negative integer.
-func isCount(text string) bool {
+// isNonNegativeInt reports whether text is a non-negative integer.
+func isNonNegativeInt(text string) bool {
 	n, err := strconv.Atoi(text)
 	return err == nil && n >= 0
 }

@@ -9,7 +9,7 @@ import (
 const KeyLastUpdate = TagPrefix + "last-update"
 
 // LastUpdate records that the most recent update was rolled back, or passed with a warning, so that `homelabops status` and `homelabops outdated` can
-// report it later. Its JSON names are part of Format.
+// report it later. Its JSON is stored on the server, and must stay compatible.
 type LastUpdate struct {
 	Time time.Time `json:"time"`
 	// Image and Digest identify the build that was rolled back, or that was given up by returning to a restore point. Digest is set only if the

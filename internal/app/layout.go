@@ -12,18 +12,19 @@ const (
 // KeyRebuilds is set on an instance that replaces a broken cluster member whose volumes must be kept. It holds the name of the broken member.
 const KeyRebuilds = TagPrefix + "rebuilds"
 
-// AnyNode is a special entry in the tag KeyAvoids. It marks an instance that shares its node with another replica only because no other node was available.
+// AnyNode is a special entry in the tag KeyAvoids, which lists the nodes that were drained when an instance was created. It marks an instance that
+// shares its node with another replica only because no other node was available.
 const AnyNode = "*"
 
 // Layout lists the replicas that an App should have, so that missing ones can be detected. Every instance stores a copy, so the information survives
-// the loss of any node. Its JSON names are part of Format.
+// the loss of any node. Its JSON is stored on the server, and must stay compatible.
 type Layout struct {
 	// Revision increases with each change. An instance on an offline node keeps its old copy, so the copy with the highest revision is authoritative.
 	Revision int      `json:"revision"`
 	Replicas []string `json:"replicas"`
 	// Outdated lists the replicas that the last apply should have changed, but had to skip.
 	Outdated []string `json:"outdated,omitempty"`
-	// IsCluster is set if the replicas are members of a cluster that replicates data; see Class.Peers.
+	// IsCluster is set if the replicas are members of a cluster that replicates data, such as PostgreSQL or etcd.
 	IsCluster bool   `json:"cluster,omitempty"`
 	Group     string `json:"group,omitempty"`  // the cluster group in which the replicas run; empty for all nodes
 	Pinned    bool   `json:"pinned,omitempty"` // the configuration names the node of each replica

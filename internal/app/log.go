@@ -17,9 +17,10 @@ const (
 // LogDevice is the name of the disk device that mounts the log volume. The provider adds it, and leaves it out of the hashes that trigger a rollout.
 const LogDevice = "homelab-ops.log"
 
-// LogVolume returns the name of the log volume for the replica with the given key. It can't collide with other volumes, because App names have no dot.
+// LogVolume returns the name of the log volume for a replica, whose key is its ordinal or its node. The name can't collide with other volumes,
+// because App names have no dot.
 func LogVolume(app, key string) string {
-	if key == "0" {
+	if key == "0" { // the first replica
 		return app + ".log"
 	}
 	return app + "." + hostLabel(key) + ".log"

@@ -35,6 +35,7 @@ func IsNightlyLog(path string) bool {
 	}
 	defer func() { _ = file.Close() }()
 	start, _ := io.ReadAll(io.LimitReader(file, 64)) // a file that can't be read doesn't count as a log
+	// A log begins with a heading that names a Terraform command.
 	return bytes.HasPrefix(start, []byte(NightHeading)) && bytes.Contains(start, []byte(": terraform "))
 }
 

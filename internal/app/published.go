@@ -149,6 +149,7 @@ func (p Published) Overlaps(q Published) bool {
 func (p Published) HasDHCP() bool { return p.Has("udp", 67) || p.Has("udp", 547) }
 
 // Loopback returns the server's loopback address on which p is published for a container. It returns false if p isn't published on loopback.
+// A port on all addresses is also published on loopback, unless its range is too large or includes a DHCP port.
 func (p Published) Loopback() (netip.Addr, bool) {
 	switch {
 	case p.Address.IsLoopback():

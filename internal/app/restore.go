@@ -15,8 +15,8 @@ const (
 	KeyJournal = TagPrefix + "journal"
 	// KeyJournalApps lists the Apps that KeyJournal concerns, separated by commas.
 	KeyJournalApps = TagPrefix + "journal-apps"
-	// KeyReturn is set on the new members of a cluster while its return to a restore point is unfinished. It names the restore point that will
-	// preserve the old cluster's data.
+	// KeyReturn is set on the new members of a cluster (such as PostgreSQL) while its return to a restore point is unfinished. It doesn't name that
+	// restore point, but the new one that will preserve the data of the cluster that is being replaced.
 	KeyReturn = TagPrefix + "return"
 	// KeyPoint is set on a volume that is part of a cluster's restore point, and describes that restore point.
 	KeyPoint = TagPrefix + "point"

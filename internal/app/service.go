@@ -33,7 +33,7 @@ const (
 // Keys of the tags of an instance of a container image.
 const (
 	KeyDockerEnv   = TagPrefix + "dockerenv" // "true" if the provider has created the file /.dockerenv in the instance
-	KeyRestartable = TagPrefix + "own-init"  // "true" if Incus restarts the instance although its program may end; see launcher.Restartable
+	KeyRestartable = TagPrefix + "own-init"  // "true" if Incus restarts the instance although its program may end, for `restart: on-failure`
 )
 
 // Values of KeyEnds.

@@ -14,7 +14,7 @@ func HasTemplate(text string) bool { return swarmPlaceholder.MatchString(text) }
 // FillTemplates expands the Docker Swarm placeholders in text with the values for the instance id. service is the name that the service would have in
 // Swarm, such as "shop_web".
 func (id Identity) FillTemplates(text, service string) string {
-	// Swarm numbers its slots from 1, whereas ordinals start at 0. For a global service, both the replica key and the slot are the node.
+	// Swarm numbers its slots from 1, whereas ordinals start at 0. A global service has one replica per node, and the node's name is its slot.
 	slot := id.Replica
 	if n, err := strconv.Atoi(slot); err == nil {
 		slot = strconv.Itoa(n + 1)
