@@ -21,13 +21,13 @@ const (
 // Change describes a path in a workload whose storage is about to change, so that the workload will see different files there.
 type Change struct {
 	IsOfApp  bool // the workload is an App, and not a service of a stack
-	From, To Kind
+	From, To Kind // the storage before and after the change
 
-	WasReadOnly  bool // the old mount was read-only
-	IsWholeMount bool // both the old and the new mount are at the path itself, and not at a parent folder
-	IsSetAside   bool // the old volume stays mounted, at a different path
-	Import       Import
-	Target       Target
+	WasReadOnly  bool   // the old mount was read-only
+	IsWholeMount bool   // both the old and the new mount are at the path itself, and not at a parent folder
+	IsSetAside   bool   // the old volume stays mounted, at a different path
+	Import       Import // whether import_from copies the old data
+	Target       Target // whether the new storage may hold stale data
 }
 
 // Import describes whether the argument import_from copies the old data into the new volume.
@@ -94,7 +94,7 @@ const (
 	RefuseOutdated  // the new storage has an older version of the data
 	RefuseMisplaced // the import would put the files at the wrong path
 	RefuseDropped   // the data would no longer be mounted
-	RefuseForeign   // the folder has the Mark of a different volume
+	RefuseForeign   // the folder's Mark (an ID that the provider writes into it) belongs to a different volume
 	RefuseUnmarked  // the folder has files, but lacks the expected Mark
 )
 
@@ -114,17 +114,18 @@ func evaluateApp(c Change, e Evidence) Verdict {
 		return Safe
 	case c.To == Folder:
 		return WarnToCopy
-	case c.To != Volume:
+	case c.To != Volume: // the remaining cases apply only to a move to a managed volume
 		return Safe
 	case e.Old == Unread:
 		return ReadOld
+	// There is no data to lose. An unreadable old mount is assumed to have data only if the change replaces that whole mount.
 	case e.Old == Empty, e.Old == Unreadable && !c.IsWholeMount:
 		return Safe
 	case e.New == Unread:
 		return ReadNew
 	case e.New == Empty:
 		return RefuseEmpty
-	case c.From == Folder:
+	case c.From == Folder: // the new volume has files or is unreadable
 		return WarnOtherFiles
 	}
 	return Safe
@@ -180,7 +181,7 @@ func evaluateNewVolume(c Change, e Evidence) Verdict {
 		return Safe
 	case e.Copy == Unread:
 		return ReadCopy
-	case e.Copy == HasFiles:
+	case e.Copy == HasFiles: // the new volume is empty, but the Compose project puts the same file there
 		return Safe
 	}
 	return RefuseEmpty

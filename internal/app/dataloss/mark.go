@@ -12,7 +12,7 @@ import (
 // A volume in shared storage is a plain folder, so unlike an Incus volume it has no tags that identify it. The provider writes a mark into the folder
 // instead. The mark reveals whether a folder holds a volume's current data, an outdated copy, or the data of a different volume.
 
-// Mark identifies the data in a folder in shared storage. Its text form is part of app.Format.
+// Mark identifies the data in a folder in shared storage. Its text form is stored, and must stay compatible.
 type Mark struct {
 	ID     string // identifies the volume, and never changes
 	Serial int    // increases whenever the data moves to another folder, or the volume starts over
@@ -38,6 +38,7 @@ func ParseMark(text string) Mark {
 // Unmarked is the text form of the zero Mark, which means that a folder has no mark.
 const Unmarked = "unmarked"
 
+// String returns the mark as "ID-SERIAL", or Unmarked.
 func (m Mark) String() string {
 	if m.ID == "" {
 		return Unmarked
@@ -62,7 +63,7 @@ func (m Mark) Among(found []Mark) Mark {
 func (m Mark) Vouches(wanted Mark) bool { return m.ID == wanted.ID && m.Serial >= wanted.Serial }
 
 // Next returns the mark to write into a folder so that all other copies of the volume become outdated. m is the volume's last known mark, and found
-// is the result of Among for the folder.
+// is the mark that the folder has now, as selected by Mark.Among.
 func (m Mark) Next(found Mark) Mark {
 	if found.Vouches(m) {
 		m = found

@@ -2,6 +2,8 @@ package dataloss
 
 // This file decides whether a stack's services may start on a volume in shared storage. Whereas Evaluate looks at the data that a change leaves
 // behind, EvaluateStart looks at the data that the services will find. It compares the Mark in the volume's folder with the expected one.
+//
+// A mark is stored in the folder. Its ID identifies the volume, and its serial increases whenever the data moves, so an older copy has a lower serial.
 
 // Start holds a stack's expectations of a volume that its services are about to run on.
 type Start struct {
@@ -28,9 +30,9 @@ type Found struct {
 // EvaluateStart decides whether the services may start on the data that was found. It returns Safe, WarnExisting, WarnEmpty, RefuseEmpty,
 // RefuseOutdated, RefuseForeign or RefuseUnmarked.
 func EvaluateStart(s Start, found Found) Verdict {
-	hasExpectedMark := found.Mark.Vouches(s.Mark)
-	isOutdated := !hasExpectedMark && (found.Mark.ID == s.Mark.ID || s.WasLeft)
-	isForeign := found.Mark.ID != "" && found.Mark.ID != s.Mark.ID
+	hasExpectedMark := found.Mark.Vouches(s.Mark)                               // the same volume, with the same or a later serial
+	isOutdated := !hasExpectedMark && (found.Mark.ID == s.Mark.ID || s.WasLeft) // an older copy of the volume
+	isForeign := found.Mark.ID != "" && found.Mark.ID != s.Mark.ID              // the data of a different volume
 	isAccepted := s.Accepts == found.Mark.String()
 	hasLostMark := s.WasMarked && !hasExpectedMark
 	copyLacksMark := s.CopyIsMarked && !hasExpectedMark
@@ -50,7 +52,7 @@ func EvaluateStart(s Start, found Found) Verdict {
 		return RefuseOutdated
 	case (hasLostMark || copyLacksMark) && !mayStartOver:
 		return RefuseUnmarked
-	case hasLostMark, copyLacksMark, !s.WasUsed && !s.GetsCopy:
+	case hasLostMark, copyLacksMark, !s.WasUsed && !s.GetsCopy: // a missing mark that is tolerated, or files that the stack has never used
 		return WarnExisting
 	}
 	return Safe
