@@ -16,20 +16,20 @@ type Account struct {
 	Home     string // empty if the user is not in /etc/passwd
 }
 
-// entry is a line of /etc/passwd or /etc/group.
-type entry struct {
+// accountEntry is a line of /etc/passwd or /etc/group.
+type accountEntry struct {
 	name string
 	id   int
 	rest []string // the fields after the ID, padded to at least four
 }
 
 // parseEntries parses the content of /etc/passwd or /etc/group. It skips comments and invalid lines.
-func parseEntries(file string) []entry {
-	var all []entry
+func parseEntries(file string) []accountEntry {
+	var all []accountEntry
 	for line := range strings.Lines(file) {
-		fields := append(strings.Split(strings.TrimSpace(line), ":"), make([]string, 6)...) // padded, so that short lines need no length check
+		fields := append(strings.Split(strings.TrimSpace(line), ":"), make([]string, 6)...) // padded to passwd's 7 fields, to avoid length checks
 		if id, ok := ParseID(fields[2]); ok && !strings.HasPrefix(fields[0], "#") {
-			all = append(all, entry{fields[0], id, fields[3:]})
+			all = append(all, accountEntry{fields[0], id, fields[3:]})
 		}
 	}
 	return all
@@ -43,14 +43,14 @@ func ParseID(text string) (int, bool) {
 
 // findEntry returns the entry for wanted, which is a name or a numeric ID. A numeric ID is valid even if the file doesn't list it. kind is "user" or
 // "group", for the error message.
-func findEntry(all []entry, kind, wanted string) (entry, error) {
+func findEntry(all []accountEntry, kind, wanted string) (accountEntry, error) {
 	id, numeric := ParseID(wanted)
-	isWanted := func(e entry) bool { return (numeric && e.id == id) || (!numeric && e.name == wanted) }
+	isWanted := func(e accountEntry) bool { return (numeric && e.id == id) || (!numeric && e.name == wanted) }
 	if n := slices.IndexFunc(all, isWanted); n >= 0 {
 		return all[n], nil
 	}
 	if numeric {
-		return entry{id: id, rest: make([]string, 4)}, nil
+		return accountEntry{id: id, rest: make([]string, 4)}, nil
 	}
 
 	var names []string
@@ -61,7 +61,7 @@ func findEntry(all []entry, kind, wanted string) (entry, error) {
 	if len(names) > 0 {
 		available = fmt.Sprintf("%q", names)
 	}
-	return entry{}, fmt.Errorf("the image has no %s %q (it has %s). "+
+	return accountEntry{}, fmt.Errorf("the image has no %s %q (it has %s). "+
 		"Use a name from the image, or numbers such as \"1000:1000\"", kind, wanted, available)
 }
 

@@ -27,7 +27,7 @@ const beaconMagic = "hops"
 // Beacon is a replica's announcement of its health.
 type Beacon struct {
 	Address netip.Addr
-	Group   uint64 // see GroupOf
+	Group   uint64 // identifies the sender's App; see GroupOf
 	Ready   bool
 	// TakesOver is set if the sender accepts connections that other replicas hand over while they are not ready.
 	TakesOver bool

@@ -29,15 +29,16 @@ type CheckSchedule struct {
 // first check would only prolong the downtime of an update.
 const maxFirstCheckDelay = 30 * time.Second
 
-// Schedule derives the CheckSchedule from the timing settings of the health check.
+// Schedule derives the CheckSchedule from w, the watcher's copy of Docker's health check options (interval, start_period, start_interval).
 func (w Watch) Schedule() CheckSchedule {
-	if w.StartInterval > 0 {
+	if w.StartInterval > 0 { // the health check specifies its own pace for the startup
 		gap := min(w.StartInterval, w.Interval)
 		return CheckSchedule{Earliest: gap, Latest: gap, Gap: gap, Timeout: w.Timeout}
 	}
 
+	// Otherwise, check as soon as the program listens, and repeat at a tenth of the interval, but at least as often as Docker does during a startup.
 	schedule := CheckSchedule{Latest: min(w.Interval, maxFirstCheckDelay), Gap: min(w.Interval/10, defaultStartInterval), Timeout: w.Timeout}
-	if w.StartPeriod > 0 {
+	if w.StartPeriod > 0 { // during a start period, Docker runs the first check after its default start_interval
 		schedule.Latest = min(schedule.Latest, defaultStartInterval)
 	}
 	return schedule

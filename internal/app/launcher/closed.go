@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// ClosedKey is the instance tag that holds a ClosedPorts. The launcher's helper process on the server (see NATCleaner) reads it in the same way as
-// WaitKey. The provider removes the tag before it opens the ports.
+// ClosedKey is the instance tag that holds a ClosedPorts. The launcher's helper process on the server (see NATCleaner) reads the tag from Incus's
+// copy of the configuration on disk. The provider removes the tag before it opens the ports.
 const ClosedKey = "user.homelab-ops.closed-ports"
 
 // ClosedPorts describes the published ports of an instance while an update keeps them closed to clients.

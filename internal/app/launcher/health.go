@@ -45,16 +45,16 @@ type Tracker struct {
 	// WasSick is set if the watcher has restarted the instance for being unhealthy, and no check has passed since.
 	WasSick bool
 
-	hasPassed  bool
-	failures   int // consecutive failed checks
-	unhealthy  bool
-	failingFor time.Duration // how long checks have been failing; restarts from 0 when the instance becomes unhealthy
+	hasPassed   bool
+	failures    int // consecutive failed checks
+	isUnhealthy bool
+	failingFor  time.Duration // how long checks have been failing; restarts from 0 when the instance becomes unhealthy
 }
 
 // Status returns the current status.
 func (t *Tracker) Status() Status {
 	switch {
-	case t.unhealthy:
+	case t.isUnhealthy:
 		return Unhealthy
 	case t.hasPassed:
 		return Healthy
@@ -71,7 +71,7 @@ func (t *Tracker) Pause(w Watch) time.Duration {
 		return w.Interval
 	case w.StartInterval > 0:
 		shortest = w.StartInterval
-	case status == Starting && w.Group != "":
+	case status == Starting && w.Group != "": // only an App with several replicas has a Group
 		shortest = replicaStartInterval
 	}
 	return min(max(shortest, t.failingFor/10), w.Interval)
@@ -90,8 +90,8 @@ func (t *Tracker) Record(w Watch, passed bool, elapsed time.Duration) {
 	if !t.hasPassed { // checks are more frequent during startup, so measure the time instead of counting them
 		retriesExhausted = t.failingFor >= w.StartPeriod+time.Duration(w.Retries)*w.Interval
 	}
-	if retriesExhausted && !t.unhealthy {
-		t.unhealthy = true
+	if retriesExhausted && !t.isUnhealthy {
+		t.isUnhealthy = true
 		t.failingFor = 0
 	}
 }
@@ -100,8 +100,9 @@ func (t *Tracker) Record(w Watch, passed bool, elapsed time.Duration) {
 // passed a check is not restarted, because it may still be migrating its data.
 func (t *Tracker) NeedsRestart(w Watch) bool {
 	hasBeenHealthy := t.hasPassed || t.WasSick
-	unhealthyLongEnough := t.unhealthy && t.failingFor >= unhealthyRestartDelay
-	return w.Restart > 0 && hasBeenHealthy && unhealthyLongEnough
+	unhealthyLongEnough := t.isUnhealthy && t.failingFor >= unhealthyRestartDelay
+	restartsAreEnabled := w.Restart > 0
+	return restartsAreEnabled && hasBeenHealthy && unhealthyLongEnough
 }
 
 // The minimum time between two restarts of an unhealthy instance doubles with each restart, within these bounds.

@@ -9,8 +9,8 @@ import (
 // For some settings, the launcher stays process 1 of the container and runs the image's program as its child. This file inspects the program's
 // command to find the exceptions: an init system that has to be process 1 itself, and a command that must not be process 1.
 
-// Restartable is a file that the launcher creates if a service has Options.OnFailure and Incus should restart it when it exits. Releases up to
-// 27526c9d create the file only if the image has its own init system, hence the name.
+// Restartable is a file that the launcher creates if a service has `restart: on-failure` and Incus should restart it when it exits. Releases up to
+// commit 27526c9d create the file only if the image has its own init system, hence the file name.
 const Restartable = Folder + "/own-init"
 
 // Completed is the process name that the launcher takes, as process 1, after its program has exited with status 0. A hook on the server sees the name
@@ -37,10 +37,10 @@ func NeedsProcess1(command []string, find Lookup) bool {
 func runsInit(line string, find Lookup, visited map[string]bool) bool {
 	words := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(" \t\r\n\"';&", r) })
 	for n, word := range words {
-		path, head := find(word, n == 0 || words[n-1] == "exec")
-		isScript := strings.HasPrefix(head, "#!")
+		path, content := find(word, n == 0 || words[n-1] == "exec")
+		isScript := strings.HasPrefix(content, "#!")
 		// Any image may call its start script /init, so a script counts only if it belongs to s6-overlay.
-		isInit := slices.Contains(initPaths, path) && (!isScript || strings.Contains(head, "s6"))
+		isInit := slices.Contains(initPaths, path) && (!isScript || strings.Contains(content, "s6"))
 		if isInit {
 			return true
 		}
@@ -49,7 +49,7 @@ func runsInit(line string, find Lookup, visited map[string]bool) bool {
 			continue
 		}
 		visited[path] = true
-		for scriptLine := range strings.Lines(head) {
+		for scriptLine := range strings.Lines(content) {
 			code, _, _ := strings.Cut(scriptLine, "#")
 			if _, command, hasExec := strings.Cut(code, "exec "); hasExec && runsInit(command, find, visited) {
 				return true
@@ -67,8 +67,8 @@ var dropsBoundingSet = regexp.MustCompile(`--bounding-set|capsh\b.*--drop`)
 func DropsCapabilities(command []string, find Lookup) bool {
 	line := strings.Join(command, " ")
 	for n, word := range strings.Fields(line) {
-		_, head := find(word, n == 0)
-		if strings.HasPrefix(head, "#!") && dropsBoundingSet.MatchString(head) {
+		_, content := find(word, n == 0)
+		if strings.HasPrefix(content, "#!") && dropsBoundingSet.MatchString(content) {
 			return true
 		}
 	}

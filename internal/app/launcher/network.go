@@ -11,8 +11,8 @@ type Network struct {
 	Lends NetworkSharing `json:"lends,omitempty"`
 	// Joins is the name of the instance whose network namespace this service joins.
 	Joins string `json:"joins,omitempty"`
-	// Return is a socket that a proxy device forwards to the LenderSocket of that instance. Unlike LenderSocket itself, it still works after the
-	// lender has restarted with a new network namespace.
+	// Return is a socket that a proxy device forwards to the LenderSocket of the joined instance. Unlike LenderSocket itself, it still works after
+	// the lender has restarted with a new network namespace.
 	Return string `json:"return,omitempty"`
 }
 

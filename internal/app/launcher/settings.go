@@ -30,8 +30,8 @@ const (
 	Variable = "HOMELABOPS_LAUNCH"
 	// Key is the Incus configuration key that sets Variable.
 	Key = "environment." + Variable
-	// FenceVariable is set on an instance that its stack has abandoned on an offline node; see app.FenceName. The launcher then doesn't start the
-	// program, and waits until the instance is stopped.
+	// FenceVariable is set on an instance that its stack has abandoned on an offline node, in order to run elsewhere. The launcher then doesn't
+	// start the program, and waits until the instance is stopped.
 	FenceVariable = "HOMELABOPS_GIVEN_UP"
 	// MaxText is the maximum size in bytes that Linux allows for one argument, or for one environment variable including its name.
 	MaxText = 128<<10 - 1
@@ -51,8 +51,8 @@ type Settings struct {
 	Init     bool     `json:"init,omitempty"`      // the launcher stays process 1, forwards signals, and reaps orphans
 	Daemon   bool     `json:"daemon,omitempty"`    // with Init: the program may move itself to the background
 
-	// StopSignal is the signal that stops the program. It is set with OnFailure, so that an exit after this signal causes no restart, and with
-	// Network.Joins if Incus restarts the instance.
+	// StopSignal is the signal that stops the program. It is set in two cases: with OnFailure, so that an exit after this signal causes no
+	// restart, and for a service that joins another service's network and that Incus restarts, so that the launcher can restart it cleanly.
 	StopSignal string `json:"stop_signal,omitempty"`
 	// StopSeconds is how long the program may take to exit after StopSignal. It is set with Network.Joins.
 	StopSeconds int `json:"stop_seconds,omitempty"`
@@ -61,7 +61,7 @@ type Settings struct {
 	Bridge string `json:"bridge,omitempty"`
 	// Server lists the server's own addresses, which the instance can reach only through the bridge. It is set with Network.LAN.
 	Server []string `json:"server,omitempty"`
-	// DockerDNS puts Docker's name server address 127.0.0.11 into /etc/resolv.conf. Releases up to bb7b1b59 used the address of the bridge instead.
+	// DockerDNS puts Docker's name server address 127.0.0.11 into /etc/resolv.conf. Releases up to commit bb7b1b59 used the bridge's address instead.
 	DockerDNS bool `json:"docker_dns,omitempty"`
 	// FormerDNS lists the bridge addresses that the service had as its name server under those releases. The service may have stored one of them, so
 	// they must keep answering.
@@ -77,7 +77,7 @@ type Settings struct {
 	Watched bool `json:"watched,omitempty"`
 	// Healthcheck is the health check command from the Compose file. It may contain a secret, so it is stored here and not in a tag.
 	Healthcheck []string `json:"healthcheck,omitempty"`
-	// HaltSignal is the signal with which Incus stops the program.
+	// HaltSignal is the signal with which Incus stops the program. The watcher sends it to restart an unhealthy program.
 	HaltSignal string `json:"halt_signal,omitempty"`
 	// HidesReady keeps the watcher from reporting the instance to Incus as ready. `incus cluster restore` would mistake a ready instance for a
 	// stopped one, and fail to move it back.
@@ -85,11 +85,12 @@ type Settings struct {
 
 	// An instance keeps its launcher when the provider is upgraded, so the next three fields record which features that launcher supports.
 	//
-	// TakesTurns is set if the launcher has the subcommand Check.
+	// TakesTurns is set if the launcher has the subcommand Check, with which the health gate and the watcher take turns at the health check.
 	TakesTurns bool `json:"takes_turns,omitempty"`
 	// HeedsFence is set if the launcher obeys FenceVariable.
 	HeedsFence bool `json:"heeds_fence,omitempty"`
-	// HoldsRelays is set if the instance's NATCleaner supports ClosedKey, and applies a Wait also to ports that a proxy relays without NAT.
+	// HoldsRelays is set if the launcher's copy on the server supports two requests during an update: to forward closed ports for new instances
+	// (ClosedKey), and to make clients wait (WaitKey) also on ports that an Incus proxy relays without NAT.
 	HoldsRelays bool `json:"holds_relays,omitempty"`
 	Options
 }
@@ -132,7 +133,7 @@ type Hook struct {
 	Variables map[string]string `json:"variables,omitempty"`
 }
 
-// Subcommands of the launcher. Without a subcommand, the launcher starts the main process.
+// Subcommands of the launcher. Without a subcommand, the launcher starts the main process. PostStart and PreStop run the hook with the given index.
 const (
 	Exec      = "exec" // runs its arguments in the same way as the main process
 	PostStart = "post_start"

@@ -36,7 +36,7 @@ func (s Share) IsNFS() bool { return s.Kind == NFS || s.Kind == NFS4 }
 
 // String returns the name of the share, such as "nas:/export" or "//nas/media".
 func (s Share) String() string {
-	if strings.HasPrefix(s.Device, ":") {
+	if strings.HasPrefix(s.Device, ":") { // an NFS source without its host, such as ":/export"
 		return s.Host + s.Device
 	}
 	return s.Device

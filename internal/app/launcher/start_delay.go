@@ -19,14 +19,14 @@ const (
 // StartDelay returns how long to delay a start at the time now, and the limiter's next timestamp. due is the timestamp that the previous call
 // returned, or zero for the first start.
 func StartDelay(due, now time.Time) (wait time.Duration, next time.Time) {
-	ahead := min(max(due.Sub(now), 0), restartBurst+restartInterval) // the clock may have been set back
+	ahead := min(max(due.Sub(now), 0), restartBurst+restartInterval) // capped, because the clock may have been set back
 	return max(ahead-restartBurst, 0), now.Add(ahead + restartInterval)
 }
 
 // WasDelayed reports whether the start at the given time was delayed. next is the timestamp that StartDelay returned for that start, which the
 // launcher stores as the modification time of its own executable.
 func WasDelayed(next, start time.Time) bool {
-	ahead := next.Sub(start) - restartInterval
+	ahead := next.Sub(start) - restartInterval                            // undoes the last step of StartDelay
 	return ahead > restartBurst && ahead < restartBurst+2*restartInterval // a larger value must come from a different clock
 }
 
