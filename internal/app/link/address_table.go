@@ -57,9 +57,10 @@ func (s AddressTable) Local(now time.Time) (all []netip.Addr) {
 // Forget removes the addresses that are no longer in the configuration c, and those on nodes that are no longer peers. It returns the removed addresses.
 func (s AddressTable) Forget(c Config) (dropped []netip.Addr) {
 	for address, last := range s {
-		at := slices.IndexFunc(c.Peers, func(p Peer) bool { return p.Node == last.node })
-		isPeerAddress := at >= 0 && c.Peers[at].Own == address
-		isServiceAddress := (at >= 0 || last.node == Here) && slices.Contains(c.Addresses, address)
+		peerIndex := slices.IndexFunc(c.Peers, func(p Peer) bool { return p.Node == last.node })
+		isOnPeerNode := peerIndex >= 0
+		isPeerAddress := isOnPeerNode && c.Peers[peerIndex].Own == address // the address of the peer link itself
+		isServiceAddress := (isOnPeerNode || last.node == Here) && slices.Contains(c.Addresses, address)
 		if !isPeerAddress && !isServiceAddress {
 			delete(s, address)
 			dropped = append(dropped, address)

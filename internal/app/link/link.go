@@ -52,14 +52,14 @@ type Config struct {
 type Peer struct {
 	Node     string
 	Endpoint netip.Addr // address of the node
-	Own      netip.Addr // see Tunnel.Own
+	Own      netip.Addr // the address in the bridge's subnet that only this peer has
 	Key      string     // public key, in hexadecimal
 	// Away is set if the peer's node is offline or evacuated. Key may then be empty.
 	Away bool
 }
 
-// After returns c with the missing keys of Away peers filled in from the previous configuration, so that a peer can reconnect without an apply when
-// its node returns. An Away peer without a key is dropped if the previous configuration doesn't list it.
+// After returns c with the missing keys of offline (Away) peers filled in from the previous configuration, so that a peer can reconnect without an
+// apply when its node returns. An offline peer without a key is dropped if the previous configuration doesn't list it.
 func (c Config) After(previous Config) Config {
 	var peers []Peer
 	for _, peer := range c.Peers {
@@ -79,5 +79,5 @@ func (c Config) After(previous Config) Config {
 // Status describes the current state of a link.
 type Status struct {
 	Key    string   // public key; the private key never leaves the link
-	Silent []string // nodes of the peers from which the link receives nothing, except for Away peers
+	Silent []string // nodes of the peers from which the link receives nothing, except for offline and evacuated nodes
 }

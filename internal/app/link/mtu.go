@@ -5,8 +5,8 @@ import "slices"
 const (
 	// Overhead is the number of bytes that WireGuard adds to a packet, including the IPv4 and UDP headers.
 	Overhead = 60
-	// maxLostProbes is the number of consecutive lost probes after which the MTU is lowered. It is high enough that a dead peer is recognized as
-	// silent first, and so isn't mistaken for an MTU problem.
+	// maxLostProbes is the number of consecutive lost probes after which the MTU is lowered. It is high enough that a dead peer is noticed first, by
+	// the loss of its small packets too, and so isn't mistaken for an MTU problem.
 	maxLostProbes = 8
 )
 
@@ -16,14 +16,16 @@ var mtus = []int{1420, 1380, 1340, 1220, 1000}
 // MTUDiscovery finds the largest packet size that passes through the tunnel to all peers. It only ever lowers the MTU, because each attempt with a
 // larger one would stall traffic.
 type MTUDiscovery struct {
-	MTU  int
-	lost map[string]int // number of consecutive lost probes, by node
+	MTU        int
+	lostProbes map[string]int // number of consecutive lost probes, by node
 }
 
 // NewMTUDiscovery returns an MTUDiscovery that starts with the MTU for Ethernet.
-func NewMTUDiscovery() *MTUDiscovery { return &MTUDiscovery{MTU: mtus[0], lost: map[string]int{}} }
+func NewMTUDiscovery() *MTUDiscovery {
+	return &MTUDiscovery{MTU: mtus[0], lostProbes: map[string]int{}}
+}
 
-// RecordWire lowers the MTU to fit the path MTU that the kernel has discovered for a peer.
+// RecordWire lowers the MTU to fit the path MTU that the kernel has discovered for a peer, but not below the smallest of mtus.
 func (f *MTUDiscovery) RecordWire(mtu int) {
 	f.MTU = min(f.MTU, max(mtu-Overhead, slices.Min(mtus)))
 }
@@ -32,14 +34,14 @@ func (f *MTUDiscovery) RecordWire(mtu int) {
 // without an ICMP error. A lost probe counts only if isHeard is set, which means that small packets do get through.
 func (f *MTUDiscovery) RecordProbe(node string, isHeard, passed bool) {
 	if passed || !isHeard {
-		f.lost[node] = 0
+		f.lostProbes[node] = 0
 		return
 	}
 
-	f.lost[node]++
+	f.lostProbes[node]++
 	next := slices.IndexFunc(mtus, func(mtu int) bool { return mtu < f.MTU })
-	if f.lost[node] >= maxLostProbes && next >= 0 {
+	if f.lostProbes[node] >= maxLostProbes && next >= 0 {
 		f.MTU = mtus[next]
-		clear(f.lost)
+		clear(f.lostProbes)
 	}
 }
