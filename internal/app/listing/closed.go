@@ -14,7 +14,7 @@ import (
 // step that the new version relies on. An update that changes labels therefore "closes" the service until the update is committed or rolled back. A
 // closed service has an unreachable address, but stays listed, because other routes may use its middlewares.
 
-// CheckClosed is the subcommand of Program that succeeds if the agent no longer serves the real address of any of the given replicas. Each argument
+// CheckClosed is the subcommand of the agent that succeeds if the agent no longer serves the real address of any of the given replicas. Each argument
 // has the form APP/REPLICA.
 const CheckClosed = "is-closed"
 
@@ -68,7 +68,7 @@ func (u Update) Closes(others []Update) bool {
 	// another service.
 	case !u.Replaces && !isNew:
 		return u.changesRoutes() && slices.ContainsFunc(others, func(other Update) bool { return other.Replaces })
-	case u.KeepsAddress && u.changesRoutes():
+	case u.KeepsAddress && u.changesRoutes(): // the old labels would lead to the new version
 		return true
 	}
 	// The new instance's routes may use a middleware of another service, whose labels change only after this instance has started.

@@ -31,7 +31,8 @@ type Listing struct {
 	Secret []string `json:"secret,omitempty"`
 	// Hidden leaves the service out of all API responses, because a route could lose its authentication without one of the Secret labels.
 	Hidden bool `json:"hidden,omitempty"`
-	// Closed lists the service with its labels, but with an address that no proxy can reach. It is set during some updates; see closed.go.
+	// Closed lists the service with its labels, but with an address that no proxy can reach. It is set during an update in which a proxy could
+	// otherwise route requests to a new version according to outdated labels.
 	Closed bool `json:"closed,omitempty"`
 	// Unrevealed is the Digest of the listing before Reveal. It is empty unless a label contains a value from the write-only argument secrets_wo.
 	Unrevealed string `json:"unrevealed,omitempty"`
@@ -56,7 +57,7 @@ func (l Listing) Reveal(reveal func(texts ...string) []string) Listing {
 func Digest(text string) string {
 	switch l, _ := Parse(text); {
 	case l.Closed:
-		return "closed"
+		return "closed" // differs from the digest of every listing that isn't closed
 	case l.Unrevealed != "":
 		return l.Unrevealed
 	}

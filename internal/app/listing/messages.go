@@ -10,7 +10,7 @@ import (
 
 // This file contains the warnings about labels that the Docker socket withholds because they contain secrets, and about a missing socket.
 
-// HiddenTitle is the title of the warning about a service that is left out of all API responses; see Listing.Hidden.
+// HiddenTitle is the title of the warning about a service that is left out of all API responses, because one of its labels contains a secret.
 const HiddenTitle = "Docker's socket hides a service"
 
 // ShareLine is the line to add to a stack so that the socket's clients can read the stack's secret labels.
@@ -24,7 +24,7 @@ const (
 // WhyHidden returns a message that explains why a hidden service is not listed, what the risk is, and how to fix it.
 func (l Listing) WhyHidden(service string) string {
 	const risk = "A proxy then lacks its routes and middlewares, and may serve a path that needs a login through a route without one."
-	if slices.Contains(l.Secret, LabelFile) {
+	if slices.Contains(l.Secret, LabelFile) { // Secret lists the names of the withheld labels, or this placeholder
 		return fmt.Sprintf("%s has label_file, which is not read, so Docker's socket can't list it. %s Move the file's lines to labels.", service, risk)
 	}
 	return fmt.Sprintf("%s has a secret in the label %s, so Docker's socket doesn't list it. %s %s", service, strings.Join(l.Secret, ", "), risk, shareAdvice)
