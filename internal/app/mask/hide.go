@@ -17,7 +17,8 @@ type span struct {
 	name     string
 }
 
-// hide replaces every occurrence of a secret in text with ${NAME}. The keys of spellings are the strings to search for.
+// hide replaces every occurrence of a secret in text with ${NAME}. The keys of spellings are the strings to search for: each secret, and its escaped
+// and encoded forms.
 func hide(text string, spellings map[string]spelling) string {
 	if len(spellings) == 0 {
 		return text
@@ -27,7 +28,7 @@ func hide(text string, spellings map[string]spelling) string {
 	ellipses := indexAll(text, ellipsis)
 	lines := joinLines(text)
 	for value, s := range spellings {
-		if s.isCommon {
+		if s.isCommonWord {
 			spans = append(spans, findAsValue(text, value, s.name)...)
 			continue
 		}
@@ -40,23 +41,23 @@ func hide(text string, spellings map[string]spelling) string {
 	slices.SortFunc(spans, func(a, b span) int { return cmp.Or(a.from-b.from, b.to-a.to, cmp.Compare(a.name, b.name)) })
 
 	var out strings.Builder
-	done := 0
+	copiedUpTo := 0
 	for _, s := range spans {
-		if s.from >= done {
-			out.WriteString(text[done:s.from] + "${" + s.name + "}")
+		if s.from >= copiedUpTo {
+			out.WriteString(text[copiedUpTo:s.from] + "${" + s.name + "}")
 		}
-		done = max(done, s.to)
+		copiedUpTo = max(copiedUpTo, s.to)
 	}
-	return out.String() + text[done:]
+	return out.String() + text[copiedUpTo:]
 }
 
-// findComplete returns the complete occurrences of value. Unless s.inWords is set, it skips those that are part of a longer word.
+// findComplete returns the complete occurrences of value. Unless s.hideInWords is set, it skips those that are part of a longer word.
 func findComplete(text, value string, s spelling) (all []span) {
 	isWordCharAt := func(at int) bool {
 		return at >= 0 && at < len(text) && (unicode.IsLetter(rune(text[at])) || unicode.IsDigit(rune(text[at])))
 	}
 	for _, from := range indexAll(text, value) {
-		if to := from + len(value); s.inWords || (!isWordCharAt(from-1) && !isWordCharAt(to)) {
+		if to := from + len(value); s.hideInWords || (!isWordCharAt(from-1) && !isWordCharAt(to)) {
 			all = append(all, span{from, to, s.name})
 		}
 	}
@@ -68,8 +69,9 @@ var beforeValue = regexp.MustCompile(`(?i)([=:"']|(\s-+\w+|pass\w*['"]?:?|[\w"]\
 
 // findAsValue returns the occurrences of word that look like the value of a setting. It is used for secrets that are also common words.
 func findAsValue(text, word, name string) (all []span) {
+	const lookBehind = 40 // bytes
 	for _, s := range findComplete(text, word, spelling{name: name}) {
-		if beforeValue.MatchString(text[max(s.from-40, 0):s.from]) {
+		if beforeValue.MatchString(text[max(s.from-lookBehind, 0):s.from]) {
 			all = append(all, s)
 		}
 	}
@@ -101,8 +103,8 @@ type joinedLines struct {
 
 func joinLines(text string) joinedLines {
 	j := joinedLines{text: strings.ReplaceAll(text, "\n", "")}
-	for earlier, at := range indexAll(text, "\n") {
-		j.breaks = append(j.breaks, at-earlier)
+	for breaksBefore, at := range indexAll(text, "\n") {
+		j.breaks = append(j.breaks, at-breaksBefore)
 	}
 	return j
 }

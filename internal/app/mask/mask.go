@@ -16,11 +16,11 @@ import (
 
 // Mask collects secrets, and replaces each of them with ${NAME} in messages. The zero value is ready to use, and a nil *Mask hides nothing.
 type Mask struct {
-	mu        sync.Mutex
-	public    string              // all text that was passed to Public
-	spellings map[string]spelling // the strings to hide: every form in which a secret may be printed
-	learn     Learn               // see LearnWith
-	known     map[string]bool     // by instance name: whether the Mask has all secrets of that instance
+	mu           sync.Mutex
+	publicText   string              // all text that was passed to Public
+	spellings    map[string]spelling // the strings to hide: every form in which a secret may be printed
+	learn        Learn               // reads the secrets of an existing instance; may be nil
+	knowsSecrets map[string]bool     // by instance name: whether the Mask has all secrets of that instance
 }
 
 // Minimum lengths, in bytes, from which a string is hidden.
@@ -56,7 +56,7 @@ func (m *Mask) withLock(do func()) {
 
 // Public registers text that plans show anyway, such as names and paths. Later calls to Variable don't hide a value that occurs in this text.
 func (m *Mask) Public(shown ...any) {
-	m.withLock(func() { m.public += fmt.Sprintln(shown...) })
+	m.withLock(func() { m.publicText += fmt.Sprintln(shown...) })
 }
 
 // Secret registers a value that the user has declared to be a secret.
@@ -101,6 +101,7 @@ var (
 // value. If private is set, as for the entries of an env file, it registers every long value regardless of the name. File paths and values such as
 // "true" are not registered.
 func (m *Mask) Variable(name, value string, private bool) {
+	// The suffix makes the name suggest a secret, so the password need not be passed as private.
 	for _, match := range passwordInURL.FindAllStringSubmatch(value, -1) {
 		m.Variable(name+"_PASSWORD", match[1], false)
 	}
@@ -112,7 +113,7 @@ func (m *Mask) Variable(name, value string, private bool) {
 	}
 
 	m.withLock(func() {
-		if !strings.Contains(m.public, value) {
+		if !strings.Contains(m.publicText, value) {
 			m.addSecret(name, value)
 		}
 	})

@@ -31,17 +31,17 @@ func (m *Mask) Created(instance string) { m.setKnown(instance, true) }
 // Renamed records that an instance was renamed.
 func (m *Mask) Renamed(from, to string) {
 	known := false
-	m.withLock(func() { known = m.known[from] })
+	m.withLock(func() { known = m.knowsSecrets[from] })
 	m.setKnown(from, false)
 	m.setKnown(to, known)
 }
 
 func (m *Mask) setKnown(instance string, known bool) {
 	m.withLock(func() {
-		if m.known == nil {
-			m.known = map[string]bool{}
+		if m.knowsSecrets == nil {
+			m.knowsSecrets = map[string]bool{}
 		}
-		m.known[instance] = known
+		m.knowsSecrets[instance] = known
 	})
 }
 
@@ -51,7 +51,7 @@ func (m *Mask) knowsSecretsOf(ctx context.Context, instance string) bool {
 		known bool
 		learn Learn
 	)
-	m.withLock(func() { known, learn = m.known[instance], m.learn })
+	m.withLock(func() { known, learn = m.knowsSecrets[instance], m.learn })
 
 	if !known && learn != nil {
 		known = learn(ctx, instance)

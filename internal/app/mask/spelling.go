@@ -15,11 +15,11 @@ import (
 
 // spelling holds the rules for hiding one form of a secret.
 type spelling struct {
-	name    string // the name of the secret, which is shown in its place
-	inWords bool   // also hide the string if it is part of a longer word
-	// isCommon is set if the secret is a word that the provider's own messages use, such as "password". It is then hidden only where it looks like a
+	name        string // the name of the secret, which is shown in its place
+	hideInWords bool   // also hide the string if it is part of a longer word
+	// isCommonWord is set if the secret is a word that the provider's own messages use, such as "password". It is then hidden only where it looks like a
 	// value. Hiding it everywhere would make the messages unreadable, and would let the reader guess the secret.
-	isCommon bool
+	isCommonWord bool
 }
 
 var commonWords = strings.Fields("secret secrets password token key default database service stack server backup")
@@ -35,11 +35,11 @@ func spellingsOf(value string) map[string]spelling {
 
 	all := map[string]spelling{}
 	for _, text := range escaped {
-		all[text] = spelling{inWords: len(text) >= minInWordLength, isCommon: slices.Contains(commonWords, text)}
+		all[text] = spelling{hideInWords: len(text) >= minInWordLength, isCommonWord: slices.Contains(commonWords, text)}
 	}
 	if len(value) >= minSecretLength {
 		for _, text := range encodingsOf(value) {
-			all[text] = spelling{inWords: true}
+			all[text] = spelling{hideInWords: true}
 		}
 	}
 	delete(all, "")
@@ -57,7 +57,7 @@ func encodingsOf(value string) []string {
 	for _, alphabet := range []*base64.Encoding{base64.RawStdEncoding, base64.RawURLEncoding} {
 		for offset := range 3 {
 			text := alphabet.EncodeToString(append(make([]byte, offset), value...))
-			first := (offset*8 + 5) / 6
+			first := (offset*8 + 5) / 6 // a character holds 6 bits, so this rounds up
 			end := (offset + len(value)) * 8 / 6
 			all = append(all, text[first:end], text[first:])
 		}
