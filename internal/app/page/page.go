@@ -55,8 +55,8 @@ type Page struct {
 	IsCut         bool `json:"-"`                     // the body was not read completely, so it is larger than Size
 	HasErrorTitle bool `json:"error_title,omitempty"` // the HTML title has a word such as "error"
 
-	// NeedsTCP and NeedsUDP are set if the new version must keep the port open; see Pages.Requiring. Path is empty if that is the only requirement
-	// for the port.
+	// NeedsTCP and NeedsUDP are set if the new version must keep the port open, because the configuration names it and the old version listens on
+	// it. Path is empty if that is the only requirement for the port.
 	NeedsTCP bool `json:"tcp,omitempty"`
 	NeedsUDP bool `json:"udp,omitempty"`
 
@@ -66,7 +66,7 @@ type Page struct {
 	Failure error `json:"-"`
 
 	isUnfinished bool // the probe ended before there was a response for this page
-	forceRequest bool // request the page even if it is guarded; see Pages.WithRetry
+	forceRequest bool // request the page even if it has denied access; see Page.IsGuarded
 }
 
 // IsGuarded reports whether the response denied access, so that the service may count further requests as failed logins. For such a page, later
@@ -78,14 +78,14 @@ func (p Page) IsGuarded() bool {
 // MayBeOfBackend reports whether another stack or App may be the cause if the page fails.
 func (p Page) MayBeOfBackend() bool {
 	if p.Proxy == Relay {
-		return p.Status > 0 || p.IsOpen()
+		return p.Status > 0 || p.IsOpen() // any response, or a pending request
 	}
 	return p.Proxy == Gateway && p.Status >= http.StatusBadGateway && p.Status <= http.StatusGatewayTimeout
 }
 
 // IsOpen reports whether the request is still pending: a web server has received it, but has not responded within the timeout.
 func (p Page) IsOpen() bool {
-	return p.isWeb() && errors.Is(p.Failure, context.DeadlineExceeded) && !errors.As(p.Failure, new(dialError))
+	return p.speaksHTTP() && errors.Is(p.Failure, context.DeadlineExceeded) && !errors.As(p.Failure, new(dialError))
 }
 
 // Works reports whether there was a response other than a server error. A 4xx status, such as a demand to log in, counts as working.
@@ -116,7 +116,7 @@ func (p Page) Result() string {
 	return p.ResponseText()
 }
 
-func (p Page) isWeb() bool { return p.Protocol == HTTP || p.Protocol == HTTPS }
+func (p Page) speaksHTTP() bool { return p.Protocol == HTTP || p.Protocol == HTTPS }
 
 // Pages has one Page for each port of an instance.
 type Pages []Page
@@ -208,7 +208,7 @@ func (all Pages) Working() Pages {
 
 // Broken returns the pages that don't work although their port speaks HTTP or HTTPS.
 func (all Pages) Broken() Pages {
-	return slices.DeleteFunc(slices.Clone(all), func(p Page) bool { return p.Works() || !p.isWeb() })
+	return slices.DeleteFunc(slices.Clone(all), func(p Page) bool { return p.Works() || !p.speaksHTTP() })
 }
 
 // On returns the page of a port, or the zero value.

@@ -16,7 +16,7 @@ type Mode int
 const (
 	Off       Mode = iota
 	Automatic      // the default, if the user has not configured the check
-	Requested      // the user has set the argument page, so even ports that were detected as Other are probed again
+	Requested      // the user has set the argument page, so even ports that didn't speak HTTP are probed again
 )
 
 // Settings configure the page check of a workload. They are not part of the hashes that trigger a rollout.
@@ -34,8 +34,8 @@ type Settings struct {
 // maxPorts limits the number of probed ports, so that the check doesn't turn into a port scan if an image exposes a large range.
 const maxPorts = 6
 
-// Pages returns the pages to probe. It carries over the results of an earlier probe from known, as far as they still apply.
-func (s Settings) Pages(known Pages) (all Pages) {
+// Pages returns the pages to probe. It carries over the results of an earlier probe from previous, as far as they still apply.
+func (s Settings) Pages(previous Pages) (all Pages) {
 	if s.Mode == Off {
 		return nil
 	}
@@ -45,9 +45,10 @@ func (s Settings) Pages(known Pages) (all Pages) {
 		if isListed || IsForOtherProtocol(port) || len(all) == maxPorts {
 			continue
 		}
-		all = append(all, s.pageOn(port, known.On(port)))
+		all = append(all, s.pageOn(port, previous.On(port)))
 	}
-	return all.Requiring(s.Named, known.Required())
+	previouslyOpen := previous.Required()
+	return all.Requiring(s.Named, previouslyOpen)
 }
 
 // Requiring returns a copy that marks the ports that a new version must keep open: those that the configuration names, and that are open now. If such
@@ -55,8 +56,8 @@ func (s Settings) Pages(known Pages) (all Pages) {
 func (all Pages) Requiring(named, open sockets.Ports) Pages {
 	all = slices.Clone(all)
 	for _, port := range slices.Concat(named.TCP, named.UDP) {
-		if all.On(port).Port == 0 {
-			all = append(all, Page{Port: port, Protocol: Other})
+		if isListed := all.On(port).Port != 0; !isListed {
+			all = append(all, Page{Port: port, Protocol: Other}) // Other keeps the port from being probed
 		}
 	}
 
@@ -85,26 +86,26 @@ func (all Pages) Cover(ports sockets.Ports) bool {
 	return len(ports.UDP) == 0 && !slices.ContainsFunc(ports.TCP, func(port int) bool { return !all.On(port).Works() })
 }
 
-// pageOn returns the page to probe on a port. known is the earlier result for that port, or the zero value.
-func (s Settings) pageOn(port int, known Page) Page {
+// pageOn returns the page to probe on a port. previous is the earlier result for that port, or the zero value.
+func (s Settings) pageOn(port int, previous Page) Page {
 	p := Page{Port: port, Path: cmp.Or(s.Path, "/"), Host: s.Host, Proxy: s.Proxy}
 
 	// Detect the protocol again if the user has asked for the check, or if Requiring has added the port without probing it.
-	if known.Protocol == Other && (s.Mode == Requested || known.Path == "") {
+	if previous.Protocol == Other && (s.Mode == Requested || previous.Path == "") {
 		return p
 	}
 
-	p.Protocol = known.Protocol
-	if known.Path != p.Path {
+	p.Protocol = previous.Protocol
+	if previous.Path != p.Path {
 		return p
 	}
 
-	p.Status = known.Status
-	p.Target = known.Target
-	p.Size = known.Size
-	p.HasErrorTitle = known.HasErrorTitle
-	if known.Host == p.Host {
-		p.Alias = known.Alias
+	p.Status = previous.Status
+	p.Target = previous.Target
+	p.Size = previous.Size
+	p.HasErrorTitle = previous.HasErrorTitle
+	if previous.Host == p.Host { // the host name that the service redirects to was learned with this Host header
+		p.Alias = previous.Alias
 	}
 	return p
 }

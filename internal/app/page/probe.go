@@ -78,7 +78,7 @@ func (all Pages) probeOrder() []int {
 	for n, p := range all {
 		switch {
 		case p.Protocol == Other: // not a web port
-		case p.Protocol != "" && p.Status == 0:
+		case p.Protocol != "" && p.Status == 0: // probed before, without a response
 			last = append(last, n)
 		default:
 			first = append(first, n)

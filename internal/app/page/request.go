@@ -43,7 +43,8 @@ const (
 	maxTarget       = 200 // maximum length of Page.Target
 )
 
-// probe requests the page and returns it with the new response, or with the reason for a failure. It returns the zero Page if the instance is unreachable.
+// probe requests the page and returns it with the new response, or with the reason for a failure. It returns the zero Page if the instance is
+// unreachable.
 func (p Page) probe(ctx context.Context, dial Dial, timeout time.Duration) Page {
 	current, err := p.request(ctx, dial, timeout)
 	switch {
@@ -58,14 +59,15 @@ func (p Page) probe(ctx context.Context, dial Dial, timeout time.Duration) Page 
 
 	// Applications such as MediaWiki redirect to the host name in their settings. Repeat the request to the same instance with that name. If the
 	// instance serves the page then, the name is the service's own, and is remembered as Alias.
-	host, _, _ := strings.Cut(current.Target, "/")
+	host, _, _ := strings.Cut(current.Target, "/") // empty unless the redirects lead to another host
 	if host == "" || current.IsGuarded() {
 		return current
 	}
 	withAlias := current
 	withAlias.Alias = host
 	withAlias, err = withAlias.request(ctx, dial, timeout)
-	if err != nil || (withAlias.Status >= http.StatusMultipleChoices && !withAlias.IsGuarded()) {
+	isServed := withAlias.Status < http.StatusMultipleChoices || withAlias.IsGuarded() // the page itself, or a demand to log in
+	if err != nil || !isServed {
 		return current
 	}
 	return withAlias
@@ -74,60 +76,60 @@ func (p Page) probe(ctx context.Context, dial Dial, timeout time.Duration) Page 
 // request returns the page with its current response, or an error if there is no response. It tries the more likely of HTTP and HTTPS first, and
 // falls back to the other. The returned Page has the detected protocol even if there is an error.
 func (p Page) request(ctx context.Context, dial Dial, timeout time.Duration) (Page, error) {
-	if p.IsGuarded() && !p.forceRequest { // another request could count as a failed login
+	if p.IsGuarded() && !p.forceRequest { // access was denied last time, and another request could count as a failed login
 		return p, p.connectOnly(ctx, dial)
 	}
-	if !p.isWeb() {
+	if !p.speaksHTTP() {
 		timeout = min(timeout, SurveyLimit)
 	}
 
 	likely, unlikely := HTTP, HTTPS
-	if p.Protocol == HTTPS || (!p.isWeb() && p.Port%1000 == 443) { // 443, 8443, 9443 and so on
+	if p.Protocol == HTTPS || (!p.speaksHTTP() && p.Port%1000 == 443) { // 443, 8443, 9443 and so on
 		likely, unlikely = HTTPS, HTTP
 	}
 
-	first, err := p.fetch(ctx, dial, likely, timeout)
+	firstTry, err := p.fetch(ctx, dial, likely, timeout)
 	timedOut := errors.Is(err, context.DeadlineExceeded)
-	// Many HTTPS servers respond to a plain HTTP request with status 400.
-	mayWantTLS := likely == HTTP && first.Status == http.StatusBadRequest && p.Status != first.Status
+	// Many HTTPS servers respond to a plain HTTP request with status 400. If the previous probe already settled on 400, HTTPS isn't tried again.
+	mayWantTLS := likely == HTTP && firstTry.Status == http.StatusBadRequest && p.Status != firstTry.Status
 	succeeded := err == nil && !mayWantTLS
 	cannotConnect := errors.As(err, new(dialError))
-	isSlowWebServer := first.isWeb() && (timedOut || errors.Is(err, errNoTLS))
+	isSlowWebServer := firstTry.speaksHTTP() && (timedOut || errors.Is(err, errNoTLS))
 	switch {
 	case succeeded, cannotConnect, isSlowWebServer:
-		return first, err
-	case timedOut && likely == HTTPS:
-		first.Protocol = HTTPS
-		return first, err
+		return firstTry, err
+	case timedOut && likely == HTTPS: // the handshake has succeeded, or the error would be errNoTLS
+		firstTry.Protocol = HTTPS
+		return firstTry, err
 	case timedOut:
 		timeout = min(timeout, fallbackTimeout)
 	}
 
 	// Try the other protocol. If that fails too, derive the port's protocol from the two errors.
-	second, secondErr := p.fetch(ctx, dial, unlikely, timeout)
+	secondTry, secondErr := p.fetch(ctx, dial, unlikely, timeout)
 	var headerErr tls.RecordHeaderError
 	switch {
 	case secondErr == nil:
-		return second, nil
+		return secondTry, nil
 	case mayWantTLS && errors.Is(secondErr, context.DeadlineExceeded): // an HTTPS server whose page is slow
-		second.Protocol = HTTPS
-		return second, secondErr
-	case first.isWeb(), errors.As(secondErr, new(dialError)): // the second attempt reveals nothing new
+		secondTry.Protocol = HTTPS
+		return secondTry, secondErr
+	case firstTry.speaksHTTP(), errors.As(secondErr, new(dialError)): // the second attempt reveals nothing new
 	case errors.As(secondErr, &headerErr) && string(headerErr.RecordHeader[:]) == "HTTP/": // a plain HTTP server has rejected the handshake
-		first.Protocol = HTTP
+		firstTry.Protocol = HTTP
 	case p.Protocol == Silent, errors.Is(errors.Join(err, secondErr), errNotHTTP): // silent for the second time, or another protocol
-		first.Protocol = Other
+		firstTry.Protocol = Other
 	default:
-		first.Protocol = Silent
+		firstTry.Protocol = Silent
 	}
-	return first, err
+	return firstTry, err
 }
 
 // connectOnly checks that the port accepts a connection, without sending a request.
 func (p Page) connectOnly(ctx context.Context, dial Dial) error {
 	c := &client{dial: dial, port: p.Port}
 	defer c.close()
-	return c.connect(ctx, "")
+	return c.connect(ctx, "") // the server name is needed only for TLS
 }
 
 // withoutResponse returns a copy of p without the fields that describe a response. failure is the reason why there is no response.
@@ -171,9 +173,9 @@ func (p Page) fetch(ctx context.Context, dial Dial, protocol Protocol, timeout t
 
 		switch next := response.redirect; {
 		case next == nil:
-			p.Target = formatTarget("", address)
+			p.Target = formatTarget("", address) // the same host is left out
 		case len(visited) > maxRedirects, slices.Contains(visited, next.String()): // a loop, perhaps because we send no cookies
-		case !strings.EqualFold(next.Hostname(), address.Hostname()):
+		case !strings.EqualFold(next.Hostname(), address.Hostname()): // a redirect to another host is recorded, but not followed
 			p.Target = formatTarget(next.Host, next)
 		default:
 			address = next

@@ -129,7 +129,7 @@ func TestSurvey(t *testing.T) {
 					t.Errorf("the same version answers %+v", again)
 				}
 			}
-			if !p.isWeb() {
+			if !p.speaksHTTP() {
 				ProbeAll(t.Context(), dial, found, SurveyLimit)
 				if connections.Load() > 0 {
 					t.Error("the port is asked again")
