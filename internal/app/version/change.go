@@ -49,19 +49,19 @@ func (p *Policy) distance(from, to Version) (Change, string) {
 	if from.epoch != to.epoch {
 		return Major, fmt.Sprintf("the epoch of the package changes: %s → %s", from, to)
 	}
-	major := max(p.major(from), p.major(to))
+	major := max(p.majorLength(from), p.majorLength(to))
 	i := firstDifference(from, to)
 	switch {
 	case i >= 0 && i < major:
-		return Major, fmt.Sprintf("the %s changes: %s → %s", p.noun, from.Series(p.major(from)), to.Series(p.major(to)))
-	case i >= 0 && i < p.minor:
+		return Major, fmt.Sprintf("the %s changes: %s → %s", p.majorNoun, from.Series(p.majorLength(from)), to.Series(p.majorLength(to)))
+	case i >= 0 && i < p.minorLength:
 		return Minor, fmt.Sprintf("a minor release within %s: %s → %s", from.Series(major), from, to)
 	case i >= 0:
-		return Patch, fmt.Sprintf("a patch release within %s: %s → %s", from.Series(p.minor), from, to)
-	case from.compareUpstream(to) != 0 && p.strictPre:
+		return Patch, fmt.Sprintf("a patch release within %s: %s → %s", from.Series(p.minorLength), from, to)
+	case from.compareUpstream(to) != 0 && p.preReleaseIsMajor:
 		return Major, fmt.Sprintf("pre-releases don't share a data format: %s → %s", from, to)
 	case from.compareUpstream(to) != 0:
-		return Patch, fmt.Sprintf("a change from or to a pre-release of %s: %s → %s", from.Series(p.minor), from, to)
+		return Patch, fmt.Sprintf("a change from or to a pre-release of %s: %s → %s", from.Series(p.minorLength), from, to)
 	case from.build != to.build:
 		return Patch, fmt.Sprintf("another build of the same version: %s → %s", from, to)
 	}

@@ -39,18 +39,18 @@ func collationCaution(from, to string) string {
 		change, cmp.Or(oldDistribution, unnamed), cmp.Or(newDistribution, unnamed))
 }
 
-// WithImages returns v with the policy's warning, if any, about changing from one image to another. from and to are image references or tags. A major
-// upgrade needs no such warning, because it rebuilds the affected indexes.
+// WithImages returns v, the verdict on a version change, with the policy's warning, if any, about changing from one image to another. from and to are
+// image references or tags. A major upgrade (v.Upgrade) needs no such warning, because it rebuilds the affected indexes.
 func (v Compatibility) WithImages(p *Policy, from, to string) Compatibility {
 	policy := p.orDefault()
-	if policy.images == nil || !v.Allowed || v.Upgrade {
+	if policy.imageCaution == nil || !v.Allowed || v.Upgrade {
 		return v
 	}
 
-	if caution := policy.images(from, to); caution != "" && v.Caution != "" {
+	if caution := policy.imageCaution(from, to); caution != "" && v.Caution != "" {
 		v.Caution += ". Also, " + caution
 	} else {
-		v.Caution += caution
+		v.Caution += caution // at least one of the two is empty
 	}
 	return v
 }

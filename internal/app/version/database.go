@@ -39,6 +39,7 @@ func DatabaseOf(env map[string]string) Database {
 // and is quoted in the message.
 func (d Database) Refusal(next Database, accepted, setting string) string {
 	policy := databasePolicies[d.Software]
+	// There is no conflict without a known database on both sides, or within one major version.
 	if policy == nil || next.Software != d.Software || SameMajor(policy, d.Version, next.Version) {
 		return ""
 	}
@@ -81,5 +82,6 @@ func (d Database) IsPostgreSQL() bool { return d.Software == "PostgreSQL" }
 func (d Database) Precedes(next Database) bool {
 	from, _ := Parse(d.Version)
 	to, _ := Parse(next.Version)
+	// Compare the first numbers of the versions, and the second numbers if those are equal.
 	return d.Software == next.Software && cmp.Or(from.Number(0)-to.Number(0), from.Number(1)-to.Number(1)) < 0
 }

@@ -77,7 +77,7 @@ func RegistryHost(host string) string {
 	return host
 }
 
-// BuiltInRegistry returns the registry host for the name of a built-in remote for container images, or "" for any other remote.
+// BuiltInRegistry returns the registry host for the name of a built-in Incus remote for container images, or "" for any other remote.
 func BuiltInRegistry(remote string) string { return ociRemotes[remote] }
 
 // splitHost separates the registry host from the repository. The first element of name is a host only if it is "localhost", or has a dot or a port.

@@ -3,7 +3,7 @@ package version
 import "fmt"
 
 // Etcd is the policy of etcd, which follows semantic versioning and limits changes between minor releases.
-var Etcd = &Policy{major: leading(1), minor: 2, noun: "major version", step: etcdStep}
+var Etcd = &Policy{majorLength: leading(1), minorLength: 2, majorNoun: "major version", checkChange: etcdStep}
 
 const (
 	// before36 is the first patch release of 3.5 that can be upgraded to 3.6. Before 3.5.20 a promoted learner can

@@ -5,8 +5,8 @@ import "fmt"
 // The policies of Kubernetes, which follows semantic versioning. Its "Version Skew Policy"
 // (kubernetes.io/releases/version-skew-policy) defines the supported changes and combinations; only minor releases count.
 var (
-	KubernetesControlPlane = &Policy{major: leading(1), minor: 2, noun: "major version", oneWay: true, step: controlPlaneStep}
-	KubernetesWorker       = &Policy{major: leading(1), minor: 2, noun: "major version", step: workerStep}
+	KubernetesControlPlane = &Policy{majorLength: leading(1), minorLength: 2, majorNoun: "major version", isUpgradeFinal: true, checkChange: controlPlaneStep}
+	KubernetesWorker       = &Policy{majorLength: leading(1), minorLength: 2, majorNoun: "major version", checkChange: workerStep}
 )
 
 // controlPlaneStep allows upgrades by at most one minor release, as the policy requires. It refuses downgrades to an older

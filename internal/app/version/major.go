@@ -12,8 +12,8 @@ func SameMajor(p *Policy, a, b string) bool {
 		return true
 	}
 
-	// A missing number matches anything: MariaDB's tag "11" may be 11.8, but "11.0" is not.
-	for i := range min(p.orDefault().major(first), first.given, second.given) {
+	// A missing number matches anything: MariaDB's tag "11" may be 11.8, but "11.0" is not. Version.given counts the numbers in the text.
+	for i := range min(p.orDefault().majorLength(first), first.given, second.given) {
 		if first.Number(i) != second.Number(i) {
 			return false
 		}

@@ -7,7 +7,7 @@ import (
 )
 
 // MariaDB is the policy of MariaDB with Galera. The first two numbers of a version are the release series.
-var MariaDB = &Policy{major: leading(2), minor: 2, noun: "release series", oneWay: true, step: mariadbStep}
+var MariaDB = &Policy{majorLength: leading(2), minorLength: 2, majorNoun: "release series", isUpgradeFinal: true, checkChange: mariadbStep}
 
 // series is a release series of MariaDB.
 type series struct{ major, minor int64 }

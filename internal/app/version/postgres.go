@@ -8,7 +8,8 @@ import (
 // PostgreSQL is the policy of PostgreSQL. The major version is the first number (16), or the first two before version 10 (9.6). The rest is
 // the minor version (postgresql.org, "Versioning Policy"). Beta versions may have incompatible data formats.
 var PostgreSQL = &Policy{
-	major: postgresMajor, minor: 99, noun: "major version", strictPre: true, step: postgresStep, parse: parsePostgres, images: collationCaution,
+	majorLength: postgresMajor, minorLength: 99, majorNoun: "major version", preReleaseIsMajor: true,
+	checkChange: postgresStep, parse: parsePostgres, imageCaution: collationCaution,
 }
 
 // namedPostgres matches PostgreSQL's version in the tag of an image with an extension: "0.8.1-pg17", "pg17.6-ts2.22", "release_PG16_1.5.0".

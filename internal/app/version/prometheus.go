@@ -1,7 +1,7 @@
 package version
 
 // Prometheus is the policy of Prometheus, which follows semantic versioning. It limits downgrades with existing data.
-var Prometheus = &Policy{major: leading(1), minor: 2, noun: "major version", step: prometheusStep}
+var Prometheus = &Policy{majorLength: leading(1), minorLength: 2, majorNoun: "major version", checkChange: prometheusStep}
 
 // prometheusStep refuses downgrades to releases that can't read the data: "a Prometheus v3 TSDB can only be read by a Prometheus v2.55 or
 // newer" (Prometheus' "3.0 migration guide"). 2.53.5 and later 2.53 releases can read it too.

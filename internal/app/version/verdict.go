@@ -40,7 +40,7 @@ func CheckStep(p *Policy, from, to string) Compatibility {
 func CanRollBack(p *Policy, upgraded, to string) bool {
 	s := p.orDefault()
 	change, _ := Classify(p, upgraded, to)
-	return !s.oneWay || change != Downgrade || CheckStep(p, upgraded, to).Allowed
+	return !s.isUpgradeFinal || change != Downgrade || CheckStep(p, upgraded, to).Allowed
 }
 
 // allowed is the Compatibility for a supported change that needs no warning.
@@ -55,10 +55,10 @@ func allowWith(caution string, args ...any) Compatibility {
 }
 
 func (p *Policy) check(from, to Version) Compatibility {
-	if p.step == nil {
+	if p.checkChange == nil {
 		return allowed
 	}
-	v := p.step(from, to)
+	v := p.checkChange(from, to)
 	if v.Allowed && v.Caution == "" && to.Prerelease() && to.compareSoftware(from) != 0 {
 		v.Caution = fmt.Sprintf("%s is a pre-release, which may not be upgradable to later versions", to)
 	}
