@@ -28,9 +28,10 @@ func announceAddress(name string) {
 	defer func() { _ = unix.Close(fd) }()
 
 	header := []byte{0, 1, 8, 0, 6, 4, 0, 1} // Ethernet, IPv4, the lengths of their addresses, and "request"
+	// The sender's MAC and IP address, then the target's: an unknown MAC address, and again the own IP address.
 	request := slices.Concat(header, []byte(device.HardwareAddr), address.AsSlice(), make([]byte, 6), address.AsSlice())
 	broadcast := &unix.SockaddrLinklayer{
-		Protocol: binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, unix.ETH_P_ARP)),
+		Protocol: binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, unix.ETH_P_ARP)), // in network byte order
 		Ifindex:  device.Index, Halen: 6, Addr: [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff},
 	}
 	_ = unix.Sendto(fd, request, 0, broadcast)

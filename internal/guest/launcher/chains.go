@@ -53,8 +53,8 @@ func (r *chainReport) remove() { _ = os.Remove(path.Join(r.folder, launcher.Chai
 
 // readChains returns the sorted names of the chains that Incus has created for bridges and published ports.
 func readChains() (names []string, err error) {
-	request := []byte{unix.NFPROTO_INET, 0, 0, 0}
-	err = dumpEach(unix.NETLINK_NETFILTER, unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_GETCHAIN, request, func(entry []byte) {
+	request := []byte{unix.NFPROTO_INET, 0, 0, 0} // a netfilter header that selects the family inet
+	err = netlinkListEach(unix.NETLINK_NETFILTER, unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_GETCHAIN, request, func(entry []byte) {
 		fields := entry[netfilterHeaderSize:]
 		table := unix.ByteSliceToString(findField(fields, unix.NFTA_CHAIN_TABLE))
 		name := unix.ByteSliceToString(findField(fields, unix.NFTA_CHAIN_NAME))

@@ -23,16 +23,16 @@ import (
 const (
 	// maxLoggedOutput is how many bytes of a check's output go into the log.
 	maxLoggedOutput = 1 << 10
-	// maxOutput is how many bytes of a check's output are read. A command that prints more blocks until its timeout.
-	maxOutput = 16 << 20
+	// maxProbeOutput is how many bytes of a check's output are read. A command that prints more blocks until its timeout.
+	maxProbeOutput = 16 << 20
 )
 
 // checkResult is the outcome of a probe or of a whole health check.
 type checkResult struct {
-	passed bool
-	output string
-	status int // exit status of a failed command; only checkForGate sets it
-	took   time.Duration
+	passed     bool
+	output     string
+	exitStatus int // exit status of a failed command; only checkForGate sets it
+	took       time.Duration
 }
 
 // runCheck runs the probes in order. It returns the result of the first probe that fails, or else of the last probe.
@@ -44,15 +44,16 @@ func runCheck(s launcher.Settings, w launcher.Watch) checkResult {
 	return r
 }
 
-// runProbe runs one probe. A command probe first waits until the check schedule allows it to run; see checkScheduler.
+// runProbe runs one probe. A command probe first waits until the check schedule allows it to run, because the provider's health gate runs the same
+// command.
 func runProbe(s launcher.Settings, w launcher.Watch, p launcher.Probe) checkResult {
 	command := p.Command
 	switch {
 	case p.Get != nil:
 		return runWithTimeout(w.Timeout, func(ctx context.Context) checkResult { return resultOf(probeHTTP(ctx, ownAddresses(), *p.Get)) })
-	case p.Listens != 0:
+	case p.Listens != 0: // a TCP port that must be open
 		return runWithTimeout(w.Timeout, func(ctx context.Context) checkResult { return resultOf(probeTCP(ctx, ownAddresses(), p.Listens)) })
-	case p.Healthcheck:
+	case p.Healthcheck: // the Compose file's command, which is stored in the settings because it may contain a secret
 		command = s.Healthcheck
 	}
 
@@ -81,6 +82,7 @@ func runWithTimeout(timeout time.Duration, run func(context.Context) checkResult
 	return checkResult{output: fmt.Sprintf("the check did not finish within %s", timeout), took: timeout}
 }
 
+// resultOf returns a passed result for nil, and otherwise a failed result with the error as its output.
 func resultOf(err error) checkResult {
 	if err != nil {
 		return checkResult{output: err.Error()}
@@ -99,7 +101,7 @@ func runCommand(ctx context.Context, command []string) checkResult {
 	printed := make(chan string, 1)
 	go func() {
 		head, _ := io.ReadAll(io.LimitReader(reader, maxLoggedOutput))
-		_, _ = io.CopyN(io.Discard, reader, maxOutput)
+		_, _ = io.CopyN(io.Discard, reader, maxProbeOutput)
 		printed <- strings.Join(strings.Fields(string(head)), " ")
 	}()
 
@@ -130,7 +132,7 @@ func runAndCleanUp(ctx context.Context, command []string, stdout, stderr *os.Fil
 	err := process.Wait()
 
 	if unix.Kill(-process.Process.Pid, unix.SIGKILL) == nil { // usually fails, because the group is empty
-		time.Sleep(checkPollInterval)
+		time.Sleep(checkPollInterval) // let the killed processes exit
 	}
 	reapOrphans()
 	return err

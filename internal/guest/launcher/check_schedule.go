@@ -58,9 +58,9 @@ func (s checkScheduler) runScheduled(schedule launcher.CheckSchedule, command []
 	defer func() { _ = file.Close() }()
 	warnOnError("wait for another check", unix.Flock(int(file.Fd()), unix.LOCK_EX))
 
-	passed := fmt.Sprint("passed ", crc32.ChecksumIEEE([]byte(strings.Join(command, "\x00"))))
+	passedOutcome := fmt.Sprint("passed ", crc32.ChecksumIEEE([]byte(strings.Join(command, "\x00"))))
 	if last, age := s.lastCheck(); last != "" && !schedule.AllowNext(age) {
-		if last == passed {
+		if last == passedOutcome {
 			return checkResult{passed: true}
 		}
 		time.Sleep(schedule.Gap - age)
@@ -71,7 +71,7 @@ func (s checkScheduler) runScheduled(schedule launcher.CheckSchedule, command []
 	r.took += waited
 	outcome := "failed"
 	if r.passed {
-		outcome = passed
+		outcome = passedOutcome
 	}
 	_ = os.WriteFile(s.lastCheckFile, []byte(outcome), 0o600) // if this fails, the next check merely runs early
 	return r
@@ -92,8 +92,8 @@ const erlangPort = 4369
 
 // programListens reports whether the program has opened a TCP port, which is taken as a sign that it has started up.
 func programListens() bool {
-	listeners, _ := readSockets(listening) // after an error, the first check comes as late as in Docker
-	return slices.ContainsFunc(listeners, func(s socket) bool { return s.port != erlangPort })
+	listeners, _ := readSockets(stateListening) // after an error, the first check comes as late as in Docker
+	return slices.ContainsFunc(listeners, func(s socket) bool { return s.localPort != erlangPort })
 }
 
 // checkForGate implements the subcommand launcher.Check. It passes the command's output through, and exits with the command's status if the check fails.
@@ -108,7 +108,7 @@ func checkForGate(scheduleJSON string, command []string) error {
 		return runWithTimeout(schedule.Timeout, func(ctx context.Context) checkResult {
 			err := runAndCleanUp(ctx, command, os.Stdout, os.Stderr)
 			if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && exit.Exited() {
-				return checkResult{status: exit.ExitCode()}
+				return checkResult{exitStatus: exit.ExitCode()}
 			}
 			return resultOf(err)
 		})
@@ -117,7 +117,7 @@ func checkForGate(scheduleJSON string, command []string) error {
 	commandMu.Lock() // wait until a command that has timed out is killed
 	if !r.passed {
 		fmt.Fprintln(os.Stderr, r.output)
-		os.Exit(max(r.status, 1))
+		os.Exit(max(r.exitStatus, 1))
 	}
 	return nil
 }

@@ -55,7 +55,8 @@ type trackedFlow struct {
 // eachFlow calls visit for each tracked flow. It skips TCP connections in TIME_WAIT, because a new connection replaces their entries anyway, and flows in a
 // conntrack zone, which belong to OVN.
 func eachFlow(visit func(trackedFlow)) error {
-	return dumpEach(unix.NETLINK_NETFILTER, msgGetFlows, make([]byte, netfilterHeaderSize), func(entry []byte) {
+	allFamilies := make([]byte, netfilterHeaderSize) // a request without a filter
+	return netlinkListEach(unix.NETLINK_NETFILTER, msgGetFlows, allFamilies, func(entry []byte) {
 		fields := entry[netfilterHeaderSize:]
 		state := firstByte(findField(findField(findField(fields, ctaProtoinfo), ctaProtoinfoTCP), ctaProtoinfoTCPState))
 		if state == tcpTimeWait || findField(fields, ctaZone) != nil {
@@ -73,6 +74,7 @@ func eachFlow(visit func(trackedFlow)) error {
 // directionOf parses a conntrack tuple, which holds the addresses and ports of one direction of a flow.
 func directionOf(tuple []byte) nat.Direction {
 	addresses, ports := findField(tuple, ctaTupleIP), findField(tuple, ctaTupleProto)
+	// A tuple has either the IPv4 field or the IPv6 field, so their concatenation is the address.
 	end := func(four, six, port uint16) netip.AddrPort {
 		address, _ := netip.AddrFromSlice(slices.Concat(findField(addresses, four), findField(addresses, six)))
 		return netip.AddrPortFrom(address, parsePort(findField(ports, port)))
@@ -90,12 +92,13 @@ func firstByte(value []byte) byte {
 
 // deleteFlows deletes the entries of the flows. Each request includes the entry's ID, so that a newer entry with the same addresses is not deleted.
 func deleteFlows(flows []trackedFlow) error {
-	for batch := range slices.Chunk(flows, 100) {
+	const batchSize = 100
+	for batch := range slices.Chunk(flows, batchSize) {
 		var messages [][]byte
 		for _, f := range batch {
 			header, fields := f.entry[:netfilterHeaderSize], f.entry[netfilterHeaderSize:]
 			tuple := nestedField(ctaTupleOrig, findField(fields, ctaTupleOrig))
-			messages = append(messages, message(msgDeleteFlow, header, tuple, field(ctaID, findField(fields, ctaID))))
+			messages = append(messages, netlinkMessage(msgDeleteFlow, header, tuple, field(ctaID, findField(fields, ctaID))))
 		}
 		if err := sendNetlink(unix.NETLINK_NETFILTER, messages...); err != nil && !errors.Is(err, unix.ENOENT) {
 			return err

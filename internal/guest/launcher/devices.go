@@ -84,7 +84,9 @@ func missingDevice() string {
 
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
 		device := devices[name]
-		if device[launcher.AwaitedKey] != "" && !isDevice(path.Join("/", cmp.Or(device["path"], device["source"]))) {
+		// "path" is the device's path in the container and "source" its path on the server. Each defaults to the other.
+		isRequired := device[launcher.AwaitedKey] != ""
+		if isRequired && !isDevice(path.Join("/", cmp.Or(device["path"], device["source"]))) {
 			return cmp.Or(device["source"], device["path"])
 		}
 	}

@@ -19,14 +19,17 @@ import (
 // dockerDNS is the address of Docker's embedded name server. Many nginx and HAProxy configurations hard-code it.
 var dockerDNS = netip.AddrFrom4([4]byte{127, 0, 0, 11})
 
-// forwardDNS redirects DNS queries for dockerDNS and for the former name servers to server. own is the container's address. The kernel does the
-// forwarding, because a forwarding process would conflict with a service that listens on port 53 itself. The equivalent commands are:
+// forwardDNS redirects DNS queries for dockerDNS, and for the former name servers that the program may have stored, to server. own is the container's
+// address.
+//
+// The kernel does the forwarding, because a forwarding process would conflict with a service that listens on port 53 itself. The equivalent commands are:
 //
 //	ip route add local 127.0.0.11 dev lo src OWN table local
 //	nft add rule launcher dns ip daddr 127.0.0.11 th dport 53 dnat to SERVER
 func forwardDNS(own, server netip.Addr, former []netip.Addr) error {
+	// struct rtmsg: family, prefix lengths of destination and source, TOS, table, protocol, scope, type and flags.
 	route := []byte{unix.AF_INET, 32, 0, 0, unix.RT_TABLE_LOCAL, unix.RTPROT_BOOT, unix.RT_SCOPE_HOST, unix.RTN_LOCAL, 0, 0, 0, 0}
-	err := sendNetlink(unix.NETLINK_ROUTE, message(unix.RTM_NEWROUTE, route, field(unix.RTA_DST, dockerDNS.AsSlice()),
+	err := sendNetlink(unix.NETLINK_ROUTE, netlinkMessage(unix.RTM_NEWROUTE, route, field(unix.RTA_DST, dockerDNS.AsSlice()),
 		field(unix.RTA_OIF, nativeUint32(loopbackIndex)), field(unix.RTA_PREFSRC, own.AsSlice())))
 	if err != nil {
 		return err
@@ -39,14 +42,14 @@ func forwardDNS(own, server netip.Addr, former []netip.Addr) error {
 				loadDestination, equals(address.AsSlice()), loadDestinationPort, equals(portBytes(53)), dnatTo(server)))
 		}
 	}
-	return chain{"dns", "nat", unix.NF_INET_LOCAL_OUT}.setRules(rules...)
+	return nftChain{"dns", "nat", unix.NF_INET_LOCAL_OUT}.setRules(rules...)
 }
 
 // writeResolvConf sets up DNS forwarding and writes /etc/resolv.conf. With Settings.DockerDNS, the file lists dockerDNS instead of the bridge's address.
 // Some programs store the name server's address, and the bridge's address changes when the service's networks do.
 func writeResolvConf(s launcher.Settings, own netip.Addr) {
 	file, _ := os.ReadFile("/etc/resolv.conf")
-	resolvConf := withOnlyNameServer(s.Bridge, string(file))
+	resolvConf := withOnlyNameServer(s.Bridge, string(file)) // Bridge is set only if a LAN interface may have added a second name server
 	server := firstNameServer(resolvConf)
 	if !server.IsValid() || own.IsLoopback() { // DHCP hasn't finished, so Incus has yet to complete the file
 		return
@@ -63,7 +66,7 @@ func writeResolvConf(s launcher.Settings, own netip.Addr) {
 	if s.DockerDNS && err == nil {
 		resolvConf = withDockerDNS(resolvConf, server)
 	}
-	warnOnError("write /etc/resolv.conf", mountOver("/etc/resolv.conf", resolvConf))
+	warnOnError("write /etc/resolv.conf", mountContentOver("/etc/resolv.conf", resolvConf))
 }
 
 // withDockerDNS returns the content of a resolv.conf in which dockerDNS replaces server and is the only name server.

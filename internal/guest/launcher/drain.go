@@ -30,7 +30,7 @@ func drain(seconds string) error {
 	defer drainResetter.disable()
 
 	for end := time.Now().Add(time.Duration(timeout) * time.Second); ; time.Sleep(shortDelay) {
-		sockets, err := readSockets(established | listening)
+		sockets, err := readSockets(stateEstablished | stateListening)
 		if err != nil {
 			return err
 		}
@@ -46,14 +46,14 @@ func drain(seconds string) error {
 func openRequests(sockets []socket) (open int) {
 	isListening := map[int]bool{}
 	for _, s := range sockets {
-		isListening[s.port] = isListening[s.port] || s.state == listening
+		isListening[s.localPort] = isListening[s.localPort] || s.state == stateListening
 	}
 
 	for _, s := range sockets {
-		if s.state != established || !isListening[s.port] || s.address.IsLoopback() {
+		if s.state != stateEstablished || !isListening[s.localPort] || s.localAddress.IsLoopback() {
 			continue
 		}
-		isAnswered := s.sinceSent <= s.sinceReceived && !s.hasUnsent
+		isAnswered := s.sinceSent <= s.sinceReceived && !s.hasUnsent // the program was the last to send
 		if !isAnswered || s.sinceSent < idleAfter {
 			open++
 		}
@@ -78,27 +78,28 @@ var (
 	unreadyResetter = keepAliveResetter{"unready", 20} // active while the replica is not ready
 )
 
-// roundBits is the mask of the bits that both resetters use in the connection mark.
-const roundBits = 0xff << 16
+// resetterBits is the mask of the bits that both resetters use in the connection mark.
+const resetterBits = 0xff << 16
 
 // startRound begins a new round, and installs the rules that reset older connections. Connections from the previous round (round-1) are spared, because
 // their first request may still be on its way.
 func (t keepAliveResetter) startRound(round int) error {
-	const stateNew = 1 << 3
+	const stateNew = 1 << 3 // the connection tracking state "new"
 	mask := 0xf << t.shift
-	markOf := func(round int) int { return (1 + round%15) << t.shift }
+	markOf := func(round int) int { return (1 + round%15) << t.shift } // cycles through 1 to 15, because 0 means no mark
+	previousMark, currentMark := markOf(round), markOf(round+1)
 
-	return chain{t.name, "filter", unix.NF_INET_LOCAL_IN}.setRules(
+	return nftChain{t.name, "filter", unix.NF_INET_LOCAL_IN}.setRules(
 		// Mark each new connection.
 		slices.Concat(loadConnState, equals(nativeUint32(stateNew)), loadConnMark,
-			maskAndXor(^mask, markOf(round+1)), setConnMark),
+			maskAndXor(^mask, currentMark), setConnMark),
 		// Reset a GET from outside on a connection that has neither this round's mark nor the previous round's.
 		slices.Concat(loadProtocol, equals([]byte{unix.IPPROTO_TCP}), loadInputDevice, differs(nativeUint32(loopbackIndex)),
-			loadConnMark, maskAndXor(mask, 0), differs(nativeUint32(markOf(round+1))), differs(nativeUint32(markOf(round))),
+			loadConnMark, maskAndXor(mask, 0), differs(nativeUint32(currentMark)), differs(nativeUint32(previousMark)),
 			loadFirstBytes, equals([]byte("GET ")), rejectWithReset))
 }
 
 // disable removes the rules, so that no more connections are reset.
 func (t keepAliveResetter) disable() {
-	_ = chain{t.name, "filter", unix.NF_INET_LOCAL_IN}.setRules() // succeeds if startRound did
+	_ = nftChain{t.name, "filter", unix.NF_INET_LOCAL_IN}.setRules() // succeeds if startRound did
 }

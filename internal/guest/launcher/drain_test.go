@@ -14,15 +14,15 @@ func TestADrainWaitsOnlyForClientsThatExpectSomething(t *testing.T) {
 		socket
 		want int
 	}{
-		"a request without an answer":     {socket{port: 80, sinceSent: 2 * long, sinceReceived: long}, 1},
-		"an answer that may go on":        {socket{port: 80, sinceSent: time.Second, sinceReceived: long}, 1},
-		"an answer to a slow client":      {socket{port: 80, sinceSent: long, sinceReceived: long, hasUnsent: true}, 1},
-		"a connection that is kept alive": {socket{port: 80, sinceSent: long, sinceReceived: long}, 0},
-		"the connection to its database":  {socket{port: 40000, sinceSent: long}, 0},
-		"its own health check":            {socket{port: 80, sinceSent: long, address: netip.IPv6Loopback()}, 0},
+		"a request without an answer":     {socket{localPort: 80, sinceSent: 2 * long, sinceReceived: long}, 1},
+		"an answer that may go on":        {socket{localPort: 80, sinceSent: time.Second, sinceReceived: long}, 1},
+		"an answer to a slow client":      {socket{localPort: 80, sinceSent: long, sinceReceived: long, hasUnsent: true}, 1},
+		"a connection that is kept alive": {socket{localPort: 80, sinceSent: long, sinceReceived: long}, 0},
+		"the connection to its database":  {socket{localPort: 40000, sinceSent: long}, 0},
+		"its own health check":            {socket{localPort: 80, sinceSent: long, localAddress: netip.IPv6Loopback()}, 0},
 	} {
-		c.state = established
-		if got := openRequests([]socket{c.socket, {state: listening, port: 80}}); got != c.want {
+		c.state = stateEstablished
+		if got := openRequests([]socket{c.socket, {state: stateListening, localPort: 80}}); got != c.want {
 			t.Errorf("%s counts as %d", name, got)
 		}
 	}

@@ -57,15 +57,16 @@ func placeFile(staged, file string) error {
 		return os.Symlink(staged, file)
 	}
 
-	if err := createMountPoint(file, false); err != nil {
+	const isFolder = false
+	if err := createMountPoint(file, isFolder); err != nil {
 		return err
 	}
 	return unix.Mount(staged, file, "", unix.MS_BIND, "")
 }
 
-// mountOver replaces the content of one of the files that Incus mounts in /etc, by bind-mounting a file from launcher.Folder over it. The original belongs
-// to the server's root user, so the container's root user can't write to it.
-func mountOver(file, content string) error {
+// mountContentOver replaces the content of one of the files that Incus mounts in /etc, by bind-mounting a file from launcher.Folder over it. The original
+// belongs to the server's root user, so the container's root user can't write to it.
+func mountContentOver(file, content string) error {
 	replacement := path.Join(launcher.Folder, path.Base(file))
 	if err := errors.Join(os.WriteFile(replacement, []byte(content), 0o644), os.Chmod(replacement, 0o644)); err != nil {
 		return err
@@ -92,8 +93,9 @@ func remount(point string, readOnly uintptr) error {
 // root temporarily writable.
 func onWritableRoot(change func() error) error {
 	err := change()
+	const writable = 0 // no MS_RDONLY
 	failedOnReadOnlyRoot := errors.Is(err, unix.EROFS) && rootIsReadOnly()
-	if !failedOnReadOnlyRoot || remount("/", 0) != nil {
+	if !failedOnReadOnlyRoot || remount("/", writable) != nil {
 		return err
 	}
 	return errors.Join(change(), remount("/", unix.MS_RDONLY))

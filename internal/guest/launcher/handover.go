@@ -26,29 +26,29 @@ import (
 const siblingTTL = time.Hour
 
 var (
-	handoverChain = chain{"handover", "nat", unix.NF_INET_PRE_ROUTING} // forwards new connections to a sibling
-	arrivalChain  = chain{"arrivals", "filter", unix.NF_INET_LOCAL_IN} // marks the connections that a sibling has forwarded
-	replyChain    = chain{"answers", "route", unix.NF_INET_LOCAL_OUT}  // copies that mark to the replies, which selects their route
+	handoverChain = nftChain{"handover", "nat", unix.NF_INET_PRE_ROUTING} // forwards new connections to a sibling
+	arrivalChain  = nftChain{"arrivals", "filter", unix.NF_INET_LOCAL_IN} // marks the connections that a sibling has forwarded
+	replyChain    = nftChain{"answers", "route", unix.NF_INET_LOCAL_OUT}  // copies that mark to the replies, which selects their route
 )
 
 // handover records the firewall rules and routes that have been installed.
 type handover struct {
-	rules     map[chain][][]byte
-	routed    map[netip.Addr]bool // the siblings that have a return route
-	takesOver bool                // this replica can accept forwarded connections, because it has a return path through every sibling
-	failed    bool
+	rules          map[nftChain][][]byte // the encoded rules of each chain; nil until enableForwarding has run
+	hasReturnRoute map[netip.Addr]bool   // the siblings that have a return route
+	canTakeOver    bool                  // this replica can accept forwarded connections, because it has a return path through every sibling
+	hasFailed      bool                  // an update has failed, so no more are tried
 }
 
 // update adjusts the rules to the readiness of this replica and its siblings. It does nothing if there have never been published ports. After an error it
 // never tries again, and the replica keeps its connections.
-func (h *handover) update(l link, ports []launcher.Ports, ready bool, siblings []sibling) {
-	if h.failed || (len(ports) == 0 && h.rules == nil) {
+func (h *handover) update(l netInterface, ports []launcher.Ports, ready bool, siblings []sibling) {
+	if h.hasFailed || (len(ports) == 0 && h.rules == nil) {
 		return
 	}
 
-	var target netip.Addr
+	var target netip.Addr // the sibling to forward to; zero while this replica is ready, or no sibling is
 	for _, s := range siblings {
-		isAvailable := s.TakesOver && time.Since(s.receivedAt) < launcher.BeaconLife
+		isAvailable := s.TakesOver && time.Since(s.receivedAt) < launcher.BeaconLife // according to its latest beacon (a status broadcast)
 		if !ready && isAvailable {
 			target = s.Address
 		}
@@ -56,11 +56,11 @@ func (h *handover) update(l link, ports []launcher.Ports, ready bool, siblings [
 
 	err := h.enableForwarding()
 	if err == nil {
-		err = errors.Join(h.routeReplies(l, siblings), h.setRules(handoverChain, forwardingRules(target, l, ports)))
+		err = errors.Join(h.routeRepliesBack(l, siblings), h.setRulesIfChanged(handoverChain, forwardingRules(target, l, ports)))
 	}
 	warnOnError("share the published ports with the other replicas", err)
-	h.failed = err != nil
-	h.takesOver = err == nil && len(ports) > 0
+	h.hasFailed = err != nil
+	h.canTakeOver = err == nil && len(ports) > 0
 }
 
 // enableForwarding turns on packet forwarding in the container's network namespace, on the first call. It turns off ICMP redirects, which would tell the
@@ -69,8 +69,8 @@ func (h *handover) enableForwarding() error {
 	if h.rules != nil {
 		return nil
 	}
-	h.rules = map[chain][][]byte{}
-	h.routed = map[netip.Addr]bool{}
+	h.rules = map[nftChain][][]byte{}
+	h.hasReturnRoute = map[netip.Addr]bool{}
 
 	var errs []error
 	for key, value := range map[string]string{"eth0/forwarding": "1", "eth0/send_redirects": "0", "all/send_redirects": "0"} {
@@ -79,8 +79,8 @@ func (h *handover) enableForwarding() error {
 	return errors.Join(errs...)
 }
 
-// setRules replaces the rules of a chain if they have changed.
-func (h *handover) setRules(c chain, rules [][]byte) error {
+// setRulesIfChanged replaces the rules of a chain if they have changed.
+func (h *handover) setRulesIfChanged(c nftChain, rules [][]byte) error {
 	if slices.EqualFunc(h.rules[c], rules, bytes.Equal) {
 		return nil
 	}
@@ -90,7 +90,7 @@ func (h *handover) setRules(c chain, rules [][]byte) error {
 
 // forwardingRules returns the rules that forward new connections on the ports to target, or nil if there is no target. Connections from the server's own
 // address on the bridge are not forwarded, because the provider's health checks come from there and must reach this replica.
-func forwardingRules(target netip.Addr, l link, ports []launcher.Ports) (rules [][]byte) {
+func forwardingRules(target netip.Addr, l netInterface, ports []launcher.Ports) (rules [][]byte) {
 	if !target.IsValid() || !l.router.IsValid() {
 		return nil
 	}
@@ -108,34 +108,40 @@ func forwardingRules(target netip.Addr, l link, ports []launcher.Ports) (rules [
 
 // siblingMark returns the mark for the connections that a sibling has forwarded. It is also the number of the routing table for their replies.
 func siblingMark(s sibling) int {
+	// A fixed prefix, and the last two bytes of the sibling's address. The byte in between is left to the keep-alive resetters.
 	return 0x48<<24 | int(binary.BigEndian.Uint16(s.Address.AsSlice()[2:]))
 }
 
-// routeReplies installs the rules and routes that send replies back through the sibling that forwarded the connection.
-func (h *handover) routeReplies(l link, siblings []sibling) error {
+// routeRepliesBack installs the rules and routes that send replies back through the sibling that forwarded the connection.
+func (h *handover) routeRepliesBack(l netInterface, siblings []sibling) error {
 	var marking, routing [][]byte
 	for _, s := range siblings {
 		mark := siblingMark(s)
-		marking = append(marking, slices.Concat(loadSourceMAC, equals(s.mac[:]), loadConnMark, maskAndXor(roundBits, mark), setConnMark))
-		routing = append(routing, slices.Concat(loadConnMark, maskAndXor(^roundBits, 0), equals(nativeUint32(mark)), setPacketMark))
+		// Mark the connections that arrive from the sibling's MAC address, and copy that mark to their replies. Both rules leave out the bits of
+		// the mark that the keep-alive resetters (drain.go) use.
+		marking = append(marking, slices.Concat(loadSourceMAC, equals(s.macAddress[:]), loadConnMark, maskAndXor(resetterBits, mark), setConnMark))
+		routing = append(routing, slices.Concat(loadConnMark, maskAndXor(^resetterBits, 0), equals(nativeUint32(mark)), setPacketMark))
 
-		if h.routed[s.Address] {
+		if h.hasReturnRoute[s.Address] {
 			continue
 		}
-		h.routed[s.Address] = true
+		h.hasReturnRoute[s.Address] = true
 		if err := l.routeMarked(mark, s.Address); err != nil {
 			return err
 		}
 	}
-	return errors.Join(h.setRules(arrivalChain, marking), h.setRules(replyChain, routing))
+	return errors.Join(h.setRulesIfChanged(arrivalChain, marking), h.setRulesIfChanged(replyChain, routing))
 }
 
-// routeMarked routes all packets that have the mark through the neighbour via.
-func (l link) routeMarked(mark int, via netip.Addr) error {
+// routeMarked routes all packets that have the mark through the neighbour via. The equivalent commands are:
+//
+//	ip route add default via VIA dev INTERFACE table MARK
+//	ip rule add fwmark MARK table MARK
+func (l netInterface) routeMarked(mark int, via netip.Addr) error {
 	route := []byte{unix.AF_INET, 0, 0, 0, unix.RT_TABLE_UNSPEC, unix.RTPROT_BOOT, unix.RT_SCOPE_UNIVERSE, unix.RTN_UNICAST, 0, 0, 0, 0}
 	rule := []byte{unix.AF_INET, 0, 0, 0, unix.RT_TABLE_UNSPEC, 0, 0, unix.FR_ACT_TO_TBL, 0, 0, 0, 0}
 	return sendNetlink(unix.NETLINK_ROUTE,
-		message(unix.RTM_NEWROUTE, route, field(unix.RTA_TABLE, nativeUint32(mark)), field(unix.RTA_OIF, nativeUint32(l.index)),
+		netlinkMessage(unix.RTM_NEWROUTE, route, field(unix.RTA_TABLE, nativeUint32(mark)), field(unix.RTA_OIF, nativeUint32(l.index)),
 			field(unix.RTA_GATEWAY, via.AsSlice())),
-		message(unix.RTM_NEWRULE, rule, field(unix.FRA_TABLE, nativeUint32(mark)), field(unix.FRA_FWMARK, nativeUint32(mark))))
+		netlinkMessage(unix.RTM_NEWRULE, rule, field(unix.FRA_TABLE, nativeUint32(mark)), field(unix.FRA_FWMARK, nativeUint32(mark))))
 }

@@ -20,12 +20,13 @@ import (
 // jobLock is the file descriptor that holds the lock for which the hook waits.
 var jobLock = -1
 
-// isRestartable reports whether this mechanism is available. It is not in a restricted Incus project, which allows no hooks, and in which LXC's init is
-// process 1.
-func isRestartable() bool { return os.Getpid() == 1 }
+// hasStopHook reports whether the hook is available. A restricted Incus project allows no hooks, and is recognized by LXC's own init being process 1
+// instead of the launcher.
+func hasStopHook() bool { return os.Getpid() == 1 }
 
 // askForRestarts takes the lock, and creates launcher.Restartable to signal that Incus should restart the container when it exits.
 func askForRestarts() (err error) {
+	// The lock is on the file of the container's PID namespace.
 	jobLock, err = unix.Open("/proc/self/ns/pid", unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err == nil {
 		err = unix.Flock(jobLock, unix.LOCK_EX)
@@ -42,10 +43,11 @@ func (s *supervisor) completeJob() {
 	for overdue := time.After(5 * time.Second); ; {
 		select {
 		case received := <-s.signals:
-			if received != unix.SIGCHLD && received != unix.SIGURG {
+			if received != unix.SIGCHLD && received != unix.SIGURG { // these two come from exiting children and from the Go runtime
 				return
 			}
 		case <-overdue:
+			// The provider sets this tag (app.KeyRestartable) on an instance that Incus restarts.
 			if restarts, err := readTag(tagPrefix + "own-init"); err == nil && restarts == "" {
 				return
 			}

@@ -25,7 +25,7 @@ import (
 // dhcpTimeout is how long the DHCP client of Incus 7.0 keeps trying after it has let the container start.
 const dhcpTimeout = 26 * time.Second
 
-// The routing tables for replies, one for each interface; see routeReplies.
+// The routing tables for replies, one for each interface; see routeBySource.
 const (
 	stackTable = 100
 	lanTable   = 101
@@ -39,26 +39,26 @@ func joinLAN(s launcher.Settings) error {
 		return err
 	}
 
-	server, _ := netip.ParseAddr(s.Bridge)
-	stack := linkOf("eth0", server)
-	lan := linkOf(launcher.LANDevice, router)
+	bridgeGateway, _ := netip.ParseAddr(s.Bridge)
+	stack := interfaceOf("eth0", bridgeGateway)
+	lan := interfaceOf(launcher.LANDevice, router)
 	if !stack.address.IsValid() {
 		return errors.New("the bridge of the stack has given no address. Check that the server's firewall allows DHCP from it")
 	}
 
 	multicast := netip.MustParsePrefix("224.0.0.0/3") // also covers the broadcast address
-	errs := []error{stack.routeReplies(stackTable), lan.addRoute(unix.RT_TABLE_MAIN, multicast, netip.Addr{})}
+	errs := []error{stack.routeBySource(stackTable), lan.addRoute(unix.RT_TABLE_MAIN, multicast, netip.Addr{})}
 	for _, private := range []string{"10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"} {
-		errs = append(errs, stack.addRoute(unix.RT_TABLE_MAIN, netip.MustParsePrefix(private), server))
+		errs = append(errs, stack.addRoute(unix.RT_TABLE_MAIN, netip.MustParsePrefix(private), bridgeGateway))
 	}
-	for _, text := range s.Server { // a macvlan interface can't reach its parent, which is the server
-		own, _ := netip.ParseAddr(text)
-		errs = append(errs, stack.addRoute(unix.RT_TABLE_MAIN, netip.PrefixFrom(own, own.BitLen()), server))
+	for _, text := range s.Server { // the server's own addresses, which a macvlan interface can't reach because the server is its parent
+		serverAddress, _ := netip.ParseAddr(text)
+		errs = append(errs, stack.addRoute(unix.RT_TABLE_MAIN, netip.PrefixFrom(serverAddress, serverAddress.BitLen()), bridgeGateway))
 	}
 	if router.IsValid() {
-		errs = append(errs, lan.routeReplies(lanTable), lan.addRoute(unix.RT_TABLE_MAIN, defaultRoute, router))
+		errs = append(errs, lan.routeBySource(lanTable), lan.addRoute(unix.RT_TABLE_MAIN, defaultRoute, router))
 	} else {
-		errs = append(errs, stack.addRoute(unix.RT_TABLE_MAIN, defaultRoute, server))
+		errs = append(errs, stack.addRoute(unix.RT_TABLE_MAIN, defaultRoute, bridgeGateway))
 	}
 
 	if err := errors.Join(errs...); err != nil {
@@ -80,7 +80,7 @@ func acquireLANAddress(config launcher.LAN) (router netip.Addr, err error) {
 		return defaultGateway(launcher.LANDevice), nil
 	}
 
-	lan := linkOf(launcher.LANDevice, router)
+	lan := interfaceOf(launcher.LANDevice, router)           // router is still zero, and isn't needed to change addresses
 	for _, leased := range addressesOf(launcher.LANDevice) { // Incus 7.0 requests a DHCP lease on every macvlan device
 		err = errors.Join(err, lan.changeAddress(unix.RTM_DELADDR, leased))
 	}
@@ -97,7 +97,7 @@ func defaultGateway(name string) netip.Addr {
 	table, _ := os.ReadFile("/proc/net/route")
 	for line := range strings.Lines(string(table)) {
 		columns := strings.Fields(line)
-		if len(columns) > 2 && columns[0] == name && columns[1] == "00000000" {
+		if len(columns) > 2 && columns[0] == name && columns[1] == "00000000" { // the columns are interface, destination and gateway
 			number, _ := strconv.ParseUint(columns[2], 16, 32)
 			return netip.AddrFrom4([4]byte(nativeUint32(int(number))))
 		}
@@ -107,15 +107,16 @@ func defaultGateway(name string) netip.Addr {
 
 var defaultRoute = netip.MustParsePrefix("0.0.0.0/0")
 
-// link is a network interface, with its IPv4 address and its router.
-type link struct {
+// netInterface is a network interface, with its IPv4 address and its router.
+type netInterface struct {
 	index   int
 	address netip.Prefix
 	router  netip.Addr
 }
 
-func linkOf(name string, router netip.Addr) link {
-	l := link{address: addressOf(name), router: router}
+// interfaceOf looks up the named interface. Its index and address are zero if it doesn't exist.
+func interfaceOf(name string, router netip.Addr) netInterface {
+	l := netInterface{address: addressOf(name), router: router}
 	if found, err := net.InterfaceByName(name); err == nil {
 		l.index = found.Index
 	}
@@ -126,17 +127,17 @@ func linkOf(name string, router netip.Addr) link {
 func nativeUint32(value int) []byte { return binary.NativeEndian.AppendUint32(nil, uint32(value)) }
 
 // changeAddress adds (kind is RTM_NEWADDR) or removes (kind is RTM_DELADDR) an address of the interface.
-func (l link) changeAddress(kind uint16, address netip.Prefix) error {
-	header := slices.Concat([]byte{unix.AF_INET, byte(address.Bits()), 0, unix.RT_SCOPE_UNIVERSE}, nativeUint32(l.index))
+func (l netInterface) changeAddress(kind uint16, address netip.Prefix) error {
+	header := slices.Concat([]byte{unix.AF_INET, byte(address.Bits()), 0, unix.RT_SCOPE_UNIVERSE}, nativeUint32(l.index)) // struct ifaddrmsg
 	own := address.Addr().AsSlice()
 	broadcast := binary.BigEndian.AppendUint32(nil, binary.BigEndian.Uint32(own)|^uint32(0)>>address.Bits())
 	return sendNetlink(unix.NETLINK_ROUTE,
-		message(kind, header, field(unix.IFA_LOCAL, own), field(unix.IFA_ADDRESS, own), field(unix.IFA_BROADCAST, broadcast)))
+		netlinkMessage(kind, header, field(unix.IFA_LOCAL, own), field(unix.IFA_ADDRESS, own), field(unix.IFA_BROADCAST, broadcast)))
 }
 
 // addRoute adds a route through the interface. Its metric gives the routes of the kernel and of DHCP precedence. via is the gateway, or the zero value for
 // a directly connected destination.
-func (l link) addRoute(table byte, to netip.Prefix, via netip.Addr) error {
+func (l netInterface) addRoute(table byte, to netip.Prefix, via netip.Addr) error {
 	const metric = 100
 	scope := byte(unix.RT_SCOPE_LINK)
 	fields := slices.Concat(field(unix.RTA_DST, to.Masked().Addr().AsSlice()), field(unix.RTA_OIF, nativeUint32(l.index)),
@@ -145,14 +146,15 @@ func (l link) addRoute(table byte, to netip.Prefix, via netip.Addr) error {
 		scope = unix.RT_SCOPE_UNIVERSE
 		fields = append(fields, field(unix.RTA_GATEWAY, via.AsSlice())...)
 	}
+	// struct rtmsg: family, prefix lengths of destination and source, TOS, table, protocol, scope, type and flags.
 	header := []byte{unix.AF_INET, byte(to.Bits()), 0, 0, table, unix.RTPROT_BOOT, scope, unix.RTN_UNICAST, 0, 0, 0, 0}
-	return sendNetlink(unix.NETLINK_ROUTE, message(unix.RTM_NEWROUTE, header, fields))
+	return sendNetlink(unix.NETLINK_ROUTE, netlinkMessage(unix.RTM_NEWROUTE, header, fields))
 }
 
-// routeReplies uses the given routing table to send all packets whose source is the interface's address out through that interface.
-func (l link) routeReplies(table byte) error {
-	rule := []byte{unix.AF_INET, 0, 32, 0, table, 0, 0, unix.FR_ACT_TO_TBL, 0, 0, 0, 0}
+// routeBySource uses the given routing table to send all packets whose source is the interface's address out through that interface.
+func (l netInterface) routeBySource(table byte) error {
+	rule := []byte{unix.AF_INET, 0, 32, 0, table, 0, 0, unix.FR_ACT_TO_TBL, 0, 0, 0, 0} // as in `ip rule add from ADDRESS/32 table TABLE`
 	return errors.Join(
 		l.addRoute(table, l.address, netip.Addr{}), l.addRoute(table, defaultRoute, l.router),
-		sendNetlink(unix.NETLINK_ROUTE, message(unix.RTM_NEWRULE, rule, field(unix.FRA_SRC, l.address.Addr().AsSlice()))))
+		sendNetlink(unix.NETLINK_ROUTE, netlinkMessage(unix.RTM_NEWRULE, rule, field(unix.FRA_SRC, l.address.Addr().AsSlice()))))
 }

@@ -20,7 +20,7 @@ const maxScriptSize = 256 << 10
 func lookupIn(dir string) launcher.Lookup {
 	return func(word string, first bool) (string, string) {
 		name := word
-		if first && !strings.Contains(word, "/") {
+		if first && !strings.Contains(word, "/") { // a command name, for which a shell searches PATH
 			name, _ = exec.LookPath(word)
 		} else if !path.IsAbs(word) {
 			name = path.Join("/", dir, word)

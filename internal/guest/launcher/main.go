@@ -58,9 +58,9 @@ func main() {
 
 	fmt.Fprintln(os.Stderr, "launcher:", err)
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
-		os.Exit(127)
+		os.Exit(127) // a shell's status for "command not found"
 	}
-	os.Exit(126)
+	os.Exit(126) // a shell's status for "can't be executed"
 }
 
 // run dispatches to a subcommand. Most subcommands replace or exit the process, so run returns only after an error, or after a subcommand that just prints
@@ -69,14 +69,14 @@ func run(arguments []string) error {
 	settings, hasSettings := launcher.Parse(os.Getenv(launcher.Variable))
 	switch {
 	case len(arguments) == 3 && strings.HasPrefix(path.Base(os.Args[0]), launcher.NATCleaner):
-		return runOnServer(arguments[0], arguments[1], arguments[2])
+		return runNATCleaner(arguments[0], arguments[1], arguments[2])
 	case len(arguments) > 1 && os.Getpid() == 1 && (arguments[0] == initCommand || arguments[0] == daemonInitCommand):
 		return runAsInit(arguments[1:], arguments[0] == daemonInitCommand)
 	case len(arguments) > 0 && arguments[0] == launcher.Logs:
 		return logs.Print(os.Stdout, launcher.LogFolder, arguments[1:], pauseForOutput)
 	case !hasSettings:
 		return fmt.Errorf("%s is not set. Start the launcher with `incus exec`", launcher.Variable)
-	case len(arguments) == 0 && (os.Getpid() == 1 || os.Getppid() == 1):
+	case len(arguments) == 0 && (os.Getpid() == 1 || os.Getppid() == 1): // in a restricted Incus project, LXC's own init is process 1
 		return start(settings)
 	case len(arguments) > 1 && arguments[0] == launcher.Exec:
 		return execCommand(settings, arguments[1:])
@@ -106,12 +106,12 @@ func pauseForOutput() bool {
 
 // start prepares the container and starts the program.
 func start(s launcher.Settings) error {
-	if os.Getenv(launcher.FenceVariable) != "" {
+	if os.Getenv(launcher.FenceVariable) != "" { // the stack has abandoned this instance
 		awaitStop()
 	}
 
 	_ = os.Mkdir(launcher.Folder, 0o755) // fails unless the launcher runs as root
-	if s.OnFailure && isRestartable() {
+	if s.OnFailure && hasStopHook() {    // Compose's `restart: on-failure`
 		warnOnError("ask Incus for restarts", askForRestarts())
 	}
 	mountErr := mountNestedDisks() // must come before the first health check
@@ -156,6 +156,7 @@ func start(s launcher.Settings) error {
 	}
 
 	_ = os.WriteFile(preparedFile, nil, 0o644)
+	// A command that drops capabilities must not be process 1, or every later `incus exec` would lack them too.
 	s.Init = s.Init || (os.Getpid() == 1 && launcher.DropsCapabilities(s.Command, lookupIn(s.Dir)))
 	switch staysParent := s.OnFailure || s.Init; {
 	case staysParent && launcher.NeedsProcess1(s.Command, lookupIn(s.Dir)): // the image's init system must be process 1
@@ -169,8 +170,8 @@ func start(s launcher.Settings) error {
 	return execCommand(s, s.Command)
 }
 
-// awaitStop idles instead of starting the program, in an instance that its stack has abandoned (see launcher.FenceVariable). The launcher must not simply
-// exit: `incus cluster restore` might fail, and Incus would restart the instance.
+// awaitStop idles instead of starting the program, in an instance that its stack has abandoned while the node was offline. The launcher must not
+// simply exit: `incus cluster restore` might fail, and Incus would restart the instance.
 func awaitStop() {
 	fmt.Fprintln(os.Stderr, "launcher: the stack has given this instance up, so its program doesn't start. The next apply deletes it.")
 	signals := make(chan os.Signal, 8)

@@ -39,14 +39,14 @@ const (
 
 // natCleaner is the state of the NAT cleaner for one container.
 type natCleaner struct {
-	container int // pidfd of the container's process 1
-	changes   int // netlink socket that is notified of every change to nftables
+	containerPidfd int // pidfd of the container's process 1
+	changeSocket   int // netlink socket that is notified of every change to nftables
 
-	view       nat.View
-	cleanedFor []nat.Rule // the rules at the time of the last cleanup
-	isDraining bool       // the last cleanup left connections open that still use an old rule
+	view           nat.View   // the addresses and rules by which flows are classified
+	rulesAtCleanup []nat.Rule // the rules at the time of the last cleanup
+	isDraining     bool       // the last cleanup left connections open that still use an old rule
 
-	chains chainReport
+	chains chainReport // the list of Incus's chains, from which a plan detects a flushed firewall
 }
 
 // cleanNAT runs the NAT cleaner until the container exits. process is the ID of the container's process 1. The cleaner must exit promptly after the
@@ -56,7 +56,7 @@ func cleanNAT(process, logFolder string) error {
 	_ = os.Remove(os.Args[0]) // delete this temporary copy now, so that a power cut doesn't leave it behind
 
 	c, err := newNATCleaner(process)
-	if errors.Is(err, unix.ESRCH) {
+	if errors.Is(err, unix.ESRCH) { // the container has already exited
 		return nil
 	}
 	if err != nil {
@@ -67,7 +67,7 @@ func cleanNAT(process, logFolder string) error {
 
 	for began := time.Now(); ; {
 		err := cmp.Or(c.clean(), c.chains.update())
-		isInterrupted := errors.Is(err, unix.EINTR)
+		isInterrupted := errors.Is(err, unix.EINTR) // a list changed in the kernel while it was read
 		if err != nil && !isInterrupted {
 			return err
 		}
@@ -75,7 +75,7 @@ func cleanNAT(process, logFolder string) error {
 
 		timeout := idleInterval
 		// A rule can survive a restart of the container, so no rule change may follow when the container gets its address. Poll during the first minute.
-		mayLackAddress := len(c.cleanedFor) == 0 && time.Since(began) < time.Minute
+		mayLackAddress := len(c.rulesAtCleanup) == 0 && time.Since(began) < time.Minute
 		if isInterrupted || c.isDraining || mayLackAddress {
 			timeout = busyInterval
 		}
@@ -100,19 +100,20 @@ func newNATCleaner(process string) (*natCleaner, error) {
 		return nil, err
 	}
 	err = unix.Bind(changes, &unix.SockaddrNetlink{Family: unix.AF_NETLINK, Groups: 1 << (unix.NFNLGRP_NFTABLES - 1)})
-	return &natCleaner{container: container, changes: changes}, err
+	return &natCleaner{containerPidfd: container, changeSocket: changes}, err
 }
 
 // wait blocks until the container exits, a rule for a port or a bridge changes, or the timeout expires. It reports whether the container has exited.
 func (c *natCleaner) wait(timeout time.Duration) (hasEnded bool) {
 	for end := time.Now().Add(timeout); ; {
-		events := []unix.PollFd{{Fd: int32(c.container), Events: unix.POLLIN}, {Fd: int32(c.changes), Events: unix.POLLIN}}
+		events := []unix.PollFd{{Fd: int32(c.containerPidfd), Events: unix.POLLIN}, {Fd: int32(c.changeSocket), Events: unix.POLLIN}}
 		_, _ = unix.Poll(events, int(timeout.Milliseconds())) // an interruption by a signal only causes another iteration
 		if events[0].Revents != 0 {
 			return true
 		}
 
 		time.Sleep(settleDelay)
+		// Only the long idle wait continues after an irrelevant change.
 		if c.readChanges() || timeout != idleInterval || time.Now().After(end) {
 			return false
 		}
@@ -123,7 +124,7 @@ func (c *natCleaner) wait(timeout time.Duration) (hasEnded bool) {
 func (c *natCleaner) readChanges() (isRelevant bool) {
 	buffer := make([]byte, 8<<10)
 	for {
-		size, err := unix.Read(c.changes, buffer)
+		size, err := unix.Read(c.changeSocket, buffer)
 		switch {
 		case errors.Is(err, unix.ENOBUFS): // notifications were lost
 			isRelevant = true
@@ -141,12 +142,12 @@ func (c *natCleaner) clean() error {
 	if err != nil {
 		return err
 	}
-	if own := addressesIn(c.container); len(own) > 0 {
+	if own := addressesIn(c.containerPidfd); len(own) > 0 {
 		c.view.Instance = own
 	}
 	c.view = c.view.With(rules)
 
-	if slices.Equal(c.view.Rules(), c.cleanedFor) && !c.isDraining {
+	if slices.Equal(c.view.Rules(), c.rulesAtCleanup) && !c.isDraining {
 		return nil
 	}
 	return c.deleteStaleFlows()
@@ -170,7 +171,7 @@ func (c *natCleaner) deleteStaleFlows() error {
 		return err
 	}
 
-	c.cleanedFor = c.view.Rules()
+	c.rulesAtCleanup = c.view.Rules()
 	c.isDraining = isDraining
 	return deleteFlows(stale)
 }

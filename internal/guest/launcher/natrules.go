@@ -25,7 +25,7 @@ const netfilterHeaderSize = 4
 // readPortRules returns the DNAT rules of all published ports on the server.
 func readPortRules() (all []nat.Rule, err error) {
 	request := slices.Concat([]byte{unix.NFPROTO_INET, 0, 0, 0}, stringField(unix.NFTA_RULE_TABLE, "incus"))
-	err = dumpEach(unix.NETLINK_NETFILTER, unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_GETRULE, request, func(entry []byte) {
+	err = netlinkListEach(unix.NETLINK_NETFILTER, unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_GETRULE, request, func(entry []byte) {
 		fields := entry[netfilterHeaderSize:]
 		if !bytes.Contains(findField(fields, unix.NFTA_RULE_CHAIN), []byte(launcher.PortChain)) {
 			return
@@ -60,13 +60,14 @@ func parsePortRule(expressions []byte) (r nat.Rule) {
 	return r
 }
 
-// withMatch records a value that the rule compares the packet with, as the rule's protocol, address, first port or last port.
+// withMatch records a value that the rule compares the packet with, as the rule's protocol, address, first port or last port. loaded names the expression
+// that has loaded the other side of the comparison.
 func withMatch(r nat.Rule, loaded string, value []byte) nat.Rule {
 	address, isAddress := netip.AddrFromSlice(value)
 	switch {
 	case loaded == "meta" && len(value) == 1 && r.First == 0: // the protocol is the last one-byte "meta" match before the port
 		r.Protocol = value[0]
-	case loaded != "payload":
+	case loaded != "payload": // addresses and ports are loaded from the packet's payload
 	case isAddress:
 		r.Address = address
 	case r.First == 0:

@@ -35,6 +35,7 @@ func mountNestedDisks() error {
 	return nil
 }
 
+// isMountPoint reports whether something is mounted at the path, which must exist.
 func isMountPoint(at string) bool {
 	var found unix.Statx_t
 	err := unix.Statx(unix.AT_FDCWD, at, 0, 0, &found)

@@ -41,8 +41,8 @@ func field(kind uint16, value []byte) []byte {
 	return slices.Concat(header, value, make([]byte, -len(value)&3))
 }
 
-// message encodes a request of the given type.
-func message(kind uint16, parts ...[]byte) []byte {
+// netlinkMessage encodes a request of the given type.
+func netlinkMessage(kind uint16, parts ...[]byte) []byte {
 	body := slices.Concat(parts...)
 	header, _ := binary.Append(nil, binary.NativeEndian,
 		unix.NlMsghdr{Len: uint32(unix.SizeofNlMsghdr + len(body)), Type: kind, Flags: unix.NLM_F_REQUEST | unix.NLM_F_CREATE})
@@ -61,21 +61,21 @@ func sendNetlink(protocol int, messages ...[]byte) error {
 	if _, err := unix.Write(fd, slices.Concat(messages...)); err != nil {
 		return err
 	}
-	reply := make([]byte, unix.SizeofNlMsghdr+4)
+	reply := make([]byte, unix.SizeofNlMsghdr+4) // an error reply has the negated errno after its header
 	if n, _ := unix.Read(fd, reply); n == len(reply) {
 		return syscall.Errno(-int32(binary.NativeEndian.Uint32(reply[unix.SizeofNlMsghdr:])))
 	}
 	return nil
 }
 
-// dump requests a list from the kernel, and returns the body of each entry.
-func dump(protocol int, kind uint16, request []byte) (entries [][]byte, err error) {
-	err = dumpEach(protocol, kind, request, func(entry []byte) { entries = append(entries, entry) })
+// netlinkList requests a list from the kernel, and returns the body of each entry.
+func netlinkList(protocol int, kind uint16, request []byte) (entries [][]byte, err error) {
+	err = netlinkListEach(protocol, kind, request, func(entry []byte) { entries = append(entries, entry) })
 	return entries, err
 }
 
-// dumpEach is like dump, but calls visit for each entry instead of collecting them. It returns unix.EINTR if the list changed while it was read.
-func dumpEach(protocol int, kind uint16, request []byte, visit func(entry []byte)) error {
+// netlinkListEach is like netlinkList, but calls visit for each entry instead of collecting them. It returns unix.EINTR if the list changed while it was read.
+func netlinkListEach(protocol int, kind uint16, request []byte, visit func(entry []byte)) error {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, protocol)
 	if err != nil {
 		return err
@@ -125,7 +125,7 @@ func eachField(fields []byte) iter.Seq2[uint16, []byte] {
 			if !yield(binary.NativeEndian.Uint16(fields[2:])&^unix.NLA_F_NESTED, fields[unix.SizeofNlAttr:size]) {
 				return
 			}
-			fields = fields[min(size+(-size&3), len(fields)):]
+			fields = fields[min(size+(-size&3), len(fields)):] // skips the padding to a multiple of four
 		}
 	}
 }

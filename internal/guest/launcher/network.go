@@ -22,7 +22,7 @@ func prepareNetwork(s launcher.Settings) error {
 	if s.AwaitsAddress {
 		awaitAddress()
 	}
-	if !s.Network.Special() {
+	if !s.Network.Special() { // no network_mode: only eth0 on the bridge
 		announceAddress("eth0")
 		return writeNameFiles(s)
 	}
@@ -69,12 +69,12 @@ func writeNameFiles(s launcher.Settings) error {
 		hostnameAddress = addressOf(launcher.LANDevice).Addr()
 	}
 
-	err := mountOver("/etc/hosts", hostsFile(name, hostnameAddress, s.Hosts))
+	err := mountContentOver("/etc/hosts", hostsFile(name, hostnameAddress, s.Hosts))
 	if err != nil && len(s.Hosts) > 0 {
 		return fmt.Errorf("could not write extra_hosts to /etc/hosts: %w", err)
 	}
 	warnOnError("write /etc/hosts", err)
-	warnOnError("write /etc/hostname", mountOver("/etc/hostname", name+"\n"))
+	warnOnError("write /etc/hostname", mountContentOver("/etc/hostname", name+"\n"))
 	writeResolvConf(s, own)
 	return nil
 }
@@ -92,11 +92,11 @@ func addressOf(name string) netip.Prefix {
 
 // addressesOf returns the IPv4 addresses of the named interface.
 func addressesOf(name string) (all []netip.Prefix) {
-	link, err := net.InterfaceByName(name)
+	device, err := net.InterfaceByName(name)
 	if err != nil {
 		return nil
 	}
-	addresses, _ := link.Addrs()
+	addresses, _ := device.Addrs()
 	for _, address := range addresses {
 		if prefix, _ := netip.ParsePrefix(address.String()); prefix.Addr().Is4() {
 			all = append(all, prefix)
@@ -124,7 +124,8 @@ func hostsFile(name string, own netip.Addr, extraLines []string) string {
 		"fe00::0\tip6-localnet", "ff00::0\tip6-mcastprefix", "ff02::1\tip6-allnodes", "ff02::2\tip6-allrouters",
 	}
 	for _, line := range extraLines {
-		// The settings of a service with a domain name contain this line, because it is part of their hash. The entry below replaces it.
+		// Skip the line that maps the own name to fallbackAddress, because the entry below replaces it. The provider still puts that line into the
+		// settings of a service with a domain name, because removing it would change the hash of these settings.
 		if line != fallbackAddress.String()+"\t"+name {
 			lines = append(lines, line)
 		}

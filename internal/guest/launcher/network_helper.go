@@ -22,7 +22,8 @@ const networkHelperCommand = "network"
 
 // startNetworkHelper starts the network helper if the service needs it, and blocks until the helper signals that the program may start.
 func startNetworkHelper(n launcher.Network) error {
-	if len(n.Local) == 0 && n.Lends == "" && n.Joins == "" {
+	sharesNamespace := n.Lends != "" || n.Joins != "" // as its owner, or by joining it
+	if len(n.Local) == 0 && !sharesNamespace {
 		return nil
 	}
 

@@ -15,32 +15,33 @@ import (
 // A rule is a concatenation of encoded expressions, each of which loads, changes or tests register 1. For example, loadDestination followed by
 // equals(address) matches the packets that are sent to address.
 
-// chain is a base chain in the launcher's nftables table. kind is the chain type, such as "filter" or "nat".
-type chain struct {
+// nftChain is a base chain in the launcher's nftables table. kind is the chain type, such as "filter" or "nat".
+type nftChain struct {
 	name, kind string
 	hook       int
 }
 
 // setRules creates the chain if necessary, and atomically replaces its rules. An empty chain is not deleted, because existing connections keep their
 // address translation only while a NAT chain exists.
-func (c chain) setRules(rules ...[]byte) error {
+func (c nftChain) setRules(rules ...[]byte) error {
 	const table, nft = "launcher", unix.NFNL_SUBSYS_NFTABLES << 8
-	batch := []byte{0, 0, 0, unix.NFNL_SUBSYS_NFTABLES}
-	ip := []byte{unix.NFPROTO_IPV4, 0, 0, 0}
-	place := slices.Concat(ip, stringField(unix.NFTA_RULE_TABLE, table), stringField(unix.NFTA_RULE_CHAIN, c.name))
+	// These are netfilter headers (struct nfgenmsg): a family, a version, and two bytes that name the subsystem of a batch.
+	batchHeader := []byte{0, 0, 0, unix.NFNL_SUBSYS_NFTABLES}
+	ipv4Header := []byte{unix.NFPROTO_IPV4, 0, 0, 0}
+	chainAddress := slices.Concat(ipv4Header, stringField(unix.NFTA_RULE_TABLE, table), stringField(unix.NFTA_RULE_CHAIN, c.name))
 
 	all := [][]byte{
-		message(unix.NFNL_MSG_BATCH_BEGIN, batch),
-		message(nft|unix.NFT_MSG_NEWTABLE, ip, stringField(unix.NFTA_TABLE_NAME, table)),
-		message(nft|unix.NFT_MSG_NEWCHAIN, ip, stringField(unix.NFTA_CHAIN_TABLE, table), stringField(unix.NFTA_CHAIN_NAME, c.name),
+		netlinkMessage(unix.NFNL_MSG_BATCH_BEGIN, batchHeader),
+		netlinkMessage(nft|unix.NFT_MSG_NEWTABLE, ipv4Header, stringField(unix.NFTA_TABLE_NAME, table)),
+		netlinkMessage(nft|unix.NFT_MSG_NEWCHAIN, ipv4Header, stringField(unix.NFTA_CHAIN_TABLE, table), stringField(unix.NFTA_CHAIN_NAME, c.name),
 			stringField(unix.NFTA_CHAIN_TYPE, c.kind),
 			nestedField(unix.NFTA_CHAIN_HOOK, numberField(unix.NFTA_HOOK_HOOKNUM, c.hook), numberField(unix.NFTA_HOOK_PRIORITY, 0))),
-		message(nft|unix.NFT_MSG_DELRULE, place),
+		netlinkMessage(nft|unix.NFT_MSG_DELRULE, chainAddress),
 	}
 	for _, rule := range slices.Backward(rules) { // each rule is inserted at the front
-		all = append(all, message(nft|unix.NFT_MSG_NEWRULE, place, nestedField(unix.NFTA_RULE_EXPRESSIONS, rule)))
+		all = append(all, netlinkMessage(nft|unix.NFT_MSG_NEWRULE, chainAddress, nestedField(unix.NFTA_RULE_EXPRESSIONS, rule)))
 	}
-	return sendNetlink(unix.NETLINK_NETFILTER, append(all, message(unix.NFNL_MSG_BATCH_END, batch))...)
+	return sendNetlink(unix.NETLINK_NETFILTER, append(all, netlinkMessage(unix.NFNL_MSG_BATCH_END, batchHeader))...)
 }
 
 // expression encodes one expression of a rule.

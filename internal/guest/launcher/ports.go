@@ -39,7 +39,7 @@ func ownAddresses() (all []netip.Addr) {
 // probeTCP returns nil if the port is open on one of the instance's own addresses. It inspects the kernel's socket list instead of connecting, because
 // databases log every connection that doesn't log in. It connects only if that list is unavailable.
 func probeTCP(ctx context.Context, own []netip.Addr, port int) error {
-	listeners, err := readSockets(listening)
+	listeners, err := readSockets(stateListening)
 	if err != nil {
 		conn, err := dial(ctx, own, port)
 		if err != nil {
@@ -48,13 +48,13 @@ func probeTCP(ctx context.Context, own []netip.Addr, port int) error {
 		return conn.Close()
 	}
 
-	listeners = slices.DeleteFunc(listeners, func(s socket) bool { return s.port != port })
-	isReachable := func(s socket) bool { return s.address.IsUnspecified() || slices.Contains(own, s.address) }
+	listeners = slices.DeleteFunc(listeners, func(s socket) bool { return s.localPort != port })
+	isReachable := func(s socket) bool { return s.localAddress.IsUnspecified() || slices.Contains(own, s.localAddress) }
 	switch {
 	case len(listeners) == 0:
 		return fmt.Errorf("nothing listens on port %d", port)
 	case !slices.ContainsFunc(listeners, isReachable):
-		return fmt.Errorf("port %d is open only on %s, which clients don't reach", port, listeners[0].address)
+		return fmt.Errorf("port %d is open only on %s, which clients don't reach", port, listeners[0].localAddress)
 	}
 	return nil
 }
@@ -88,7 +88,7 @@ func probeHTTP(ctx context.Context, own []netip.Addr, request launcher.HTTPGet) 
 	host := cmp.Or(request.Host, conn.RemoteAddr().String())
 	fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: homelabops-health\r\nConnection: close\r\n\r\n", request.Target, host)
 
-	input := bufio.NewReader(io.LimitReader(conn, maxOutput))
+	input := bufio.NewReader(io.LimitReader(conn, maxProbeOutput))
 	header := readResponseHeader(input)
 	for header.status >= 100 && header.status < 200 { // an interim response
 		header = readResponseHeader(input)

@@ -34,7 +34,7 @@ func execCommand(s launcher.Settings, command []string) error {
 	}
 
 	if os.Getpid() == 1 && account.UID != 0 {
-		s.Dropped &^= switchUserCapabilities
+		s.Dropped &^= switchUserCapabilities // Dropped is the bit mask of the capabilities to drop
 	}
 	if s.Dir != "" {
 		err = os.Chdir(s.Dir)
@@ -70,7 +70,8 @@ func resolveAndRun(command []string, run func(path string, command []string) err
 	return nil
 }
 
-// setVariables sets the environment variables for the command, and hides the launcher's own settings from it.
+// setVariables sets the environment variables for the command, and hides the launcher's own settings from it. s.Derived lists the variables that neither
+// the image nor the user sets, and that the launcher therefore derives as Docker would.
 func setVariables(s launcher.Settings, a *launcher.Account) error {
 	errs := []error{os.Unsetenv(launcher.Variable)}
 	if slices.Contains(s.Derived, "HOME") {
@@ -79,7 +80,7 @@ func setVariables(s launcher.Settings, a *launcher.Account) error {
 	if name, err := os.Hostname(); err == nil && slices.Contains(s.Derived, "HOSTNAME") {
 		errs = append(errs, os.Setenv("HOSTNAME", name))
 	}
-	if _, err := unix.IoctlGetTermios(0, unix.TCGETS); err != nil && slices.Contains(s.Derived, "TERM") {
+	if _, err := unix.IoctlGetTermios(unix.Stdin, unix.TCGETS); err != nil && slices.Contains(s.Derived, "TERM") { // standard input is no terminal
 		errs = append(errs, os.Unsetenv("TERM"))
 	}
 
@@ -95,7 +96,7 @@ func setVariables(s launcher.Settings, a *launcher.Account) error {
 // applyRestrictions sets the umask, drops capabilities from the bounding set, and applies no-new-privileges.
 func applyRestrictions(o launcher.Options) error {
 	syscall.Umask(*cmp.Or(o.Umask, new(0o022)))
-	for n := range uintptr(64) {
+	for n := range uintptr(64) { // each bit of the capability mask
 		if has, _ := unix.PrctlRetInt(unix.PR_CAPBSET_READ, n, 0, 0, 0); has != 1 || o.Dropped&(1<<n) == 0 {
 			continue
 		}
@@ -114,7 +115,7 @@ const unmappedGID = 65534
 
 // switchUser sets the user and the groups of the process.
 func switchUser(a *launcher.Account) error {
-	for _, output := range []int{1, 2} {
+	for _, output := range []int{unix.Stdout, unix.Stderr} {
 		_ = unix.Fchown(output, a.UID, -1) // for software that opens /dev/stdout
 	}
 	groups, _ := os.Getgroups() // the groups that LXC has set from lxc.init.groups
@@ -130,5 +131,5 @@ func closeInput() error {
 		return err
 	}
 	defer null.Close()
-	return unix.Dup3(int(null.Fd()), 0, 0)
+	return unix.Dup3(int(null.Fd()), unix.Stdin, 0)
 }

@@ -26,33 +26,33 @@ const resetInterval = 3 * time.Second
 // sibling is another replica of the App on this node, as of its last beacon.
 type sibling struct {
 	launcher.Beacon
-	mac        [6]byte
+	macAddress [6]byte
 	receivedAt time.Time
 }
 
 // replica is this instance's state in the exchange of beacons.
 type replica struct {
 	beacons  *os.File // packet socket for sending and receiving
-	link     link
+	eth0     netInterface
 	siblings map[netip.Addr]sibling
 	handover handover
 
 	lastReset   time.Time // start of the last round of resets, or the last time that the replica was ready
-	round       int       // see keepAliveResetter
+	round       int       // counts the rounds of resets; each round resets the connections that were opened in older rounds
 	isResetting bool
 }
 
 // exchangeBeacons waits until the App has several replicas, and then sends beacons and reacts to those of the siblings. It returns only if the socket for
 // the beacons can't be opened.
 func (w *watcher) exchangeBeacons() {
-	for watch, _ := w.current(); watch.Group == ""; watch, _ = w.current() {
+	for watch, _ := w.watchAndStatus(); watch.Group == ""; watch, _ = w.watchAndStatus() { // only an App with several replicas has a Group
 		<-w.beaconChanged
 	}
 	for !addressOf("eth0").IsValid() {
 		time.Sleep(launcher.BeaconPause)
 	}
 
-	r := &replica{link: linkOf("eth0", defaultGateway("eth0")), siblings: map[netip.Addr]sibling{}, lastReset: time.Now()}
+	r := &replica{eth0: interfaceOf("eth0", defaultGateway("eth0")), siblings: map[netip.Addr]sibling{}, lastReset: time.Now()}
 	if err := r.openSocket(); err != nil {
 		warnOnError("tell the other replicas whether this one is ready", err)
 		return
@@ -62,7 +62,7 @@ func (w *watcher) exchangeBeacons() {
 
 	ticks := time.Tick(launcher.BeaconPause)
 	for shouldSend := true; ; {
-		watch, status := w.current()
+		watch, status := w.watchAndStatus()
 		r.updateRules(watch, status.IsReady())
 		if shouldSend && watch.Group != "" {
 			r.sendBeacon(watch, status.IsReady())
@@ -88,12 +88,12 @@ func (r *replica) openSocket() error {
 		return err
 	}
 	r.beacons = os.NewFile(uintptr(fd), "beacons")
-	return unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: beaconProtocol, Ifindex: r.link.index})
+	return unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: beaconProtocol, Ifindex: r.eth0.index})
 }
 
 func (r *replica) sendBeacon(w launcher.Watch, ready bool) {
-	b := launcher.Beacon{Address: r.link.address.Addr(), Group: launcher.GroupOf(w.Group), Ready: ready, TakesOver: ready && r.handover.takesOver}
-	broadcast := &unix.SockaddrLinklayer{Protocol: beaconProtocol, Ifindex: r.link.index, Halen: 6, Addr: [8]byte{255, 255, 255, 255, 255, 255}}
+	b := launcher.Beacon{Address: r.eth0.address.Addr(), Group: launcher.GroupOf(w.Group), Ready: ready, TakesOver: ready && r.handover.canTakeOver}
+	broadcast := &unix.SockaddrLinklayer{Protocol: beaconProtocol, Ifindex: r.eth0.index, Halen: 6, Addr: [8]byte{255, 255, 255, 255, 255, 255}}
 	_ = unix.Sendto(int(r.beacons.Fd()), b.Bytes(), 0, broadcast) // if this fails, the next beacon follows soon
 }
 
@@ -110,7 +110,7 @@ func (r *replica) receiveBeacons(received chan<- sibling) {
 		b, isBeacon := launcher.ParseBeacon(frame[:size])
 		sender, _ := from.(*unix.SockaddrLinklayer)
 		// A bridge in hairpin mode also returns this replica's own broadcasts.
-		isOther := b.Address != r.link.address.Addr() && r.link.address.Contains(b.Address)
+		isOther := b.Address != r.eth0.address.Addr() && r.eth0.address.Contains(b.Address)
 		if isBeacon && isOther && sender != nil {
 			received <- sibling{b, [6]byte(sender.Addr[:6]), time.Now()}
 		}
@@ -130,7 +130,7 @@ func (r *replica) recordSibling(s sibling) bool {
 func (r *replica) updateRules(w launcher.Watch, ready bool) {
 	maps.DeleteFunc(r.siblings, func(_ netip.Addr, s sibling) bool { return time.Since(s.receivedAt) > siblingTTL })
 	siblings := slices.SortedFunc(maps.Values(r.siblings), func(a, b sibling) int { return a.Address.Compare(b.Address) })
-	r.handover.update(r.link, w.Ports, ready, siblings)
+	r.handover.update(r.eth0, w.Ports, ready, siblings)
 
 	switch {
 	case ready || w.Group == "":

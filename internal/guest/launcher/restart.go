@@ -15,8 +15,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// delayCrashLoop delays the start of a program that keeps exiting; see launcher.StartDelay. The rate limiter's timestamp has to survive restarts, so it is
-// stored as the modification time of the launcher's executable.
+// delayCrashLoop delays the start of a program that keeps exiting, because Incus stops restarting an instance that exits too often. A candidate (a new
+// instance in its health gate) is not delayed. The timestamp of the rate limiter, launcher.StartDelay, has to survive restarts, so it is stored as the
+// modification time of the launcher's executable.
 func delayCrashLoop() {
 	self, err := os.Stat(launcher.Path)
 	if err != nil || isCandidate() {
@@ -45,7 +46,7 @@ func sleepUnlessStopped(wait time.Duration) {
 		case <-over:
 			return
 		case s := <-stop:
-			if s != unix.SIGURG && s != unix.SIGCHLD {
+			if s != unix.SIGURG && s != unix.SIGCHLD { // these two come from the Go runtime and from exiting children
 				os.Exit(1)
 			}
 		}

@@ -42,8 +42,8 @@ const (
 	notifyRepeating = 0x80000000
 )
 
-// runOnServer is the main function of the NAT cleaner. It returns when the container has exited.
-func runOnServer(process, instanceFolder, logFolder string) error {
+// runNATCleaner is the main function of the NAT cleaner. It returns when the container has exited.
+func runNATCleaner(process, instanceFolder, logFolder string) error {
 	ended := make(chan struct{})
 	var following sync.WaitGroup
 	following.Go(func() { logRuleError(followInstance(instanceFolder, ended)) })
@@ -66,7 +66,7 @@ func followInstance(folder string, ended <-chan struct{}) error {
 	}
 
 	instance, isComplete := read()
-	rules := serverRules{id: strconv.Itoa(os.Getpid()), wait: instance.Wait} // ignore a wait that is left from an earlier start
+	rules := serverRules{id: strconv.Itoa(os.Getpid()), waitTag: instance.Wait} // ignore a wait that is left from an earlier start
 	defer rules.removeAll()
 
 	for {
@@ -76,7 +76,7 @@ func followInstance(folder string, ended <-chan struct{}) error {
 
 		var renewal <-chan time.Time
 		if rules.hasClosedRules {
-			renewal = time.After(time.Until(rules.renewed.Add(renewalInterval)))
+			renewal = time.After(time.Until(rules.renewedAt.Add(renewalInterval)))
 		}
 		select {
 		case <-ended:
@@ -111,43 +111,44 @@ func watchFolder(folder string) (<-chan os.Signal, error) {
 // serverRules records which rules are installed on the server for one instance.
 type serverRules struct {
 	id             string         // distinguishes this instance's chains from those of other instances
-	wait           string         // value of launcher.WaitKey for the last wait that was started
+	waitTag        string         // value of launcher.WaitKey for the last wait that was started
 	hold           *launcher.Wait // the active hold, or nil; see nat.HoldScript
-	closed         string         // value of launcher.ClosedKey that is in effect, or ""
-	hasNAT         bool
-	hasClosedRules bool      // stays true if deleting the rules fails, so that the deletion is retried
-	renewed        time.Time // when the rules for closed ports were last written
+	closedPortsTag string         // value of launcher.ClosedKey that is in effect, or ""
+	hasNAT         bool           // the instance had a proxy device with NAT at the last update
+	hasClosedRules bool           // stays true if deleting the rules fails, so that the deletion is retried
+	renewedAt      time.Time      // when the rules for closed ports were last written
 }
 
 // update brings the rules in line with the instance's configuration.
 func (r *serverRules) update(instance nat.Instance) {
-	if instance.ClosedPorts != r.closed {
-		r.closed = instance.ClosedPorts
+	if instance.ClosedPorts != r.closedPortsTag {
+		r.closedPortsTag = instance.ClosedPorts
 		r.writeClosedRules()
-		if r.closed != "" && filtersBridges() {
+		if r.closedPortsTag != "" && filtersBridges() {
 			logRuleError(enableHairpin(instance.Interface))
 		}
 	}
 
-	// This also restores the rule after a firewall flush, because the repair removes the proxy devices and adds them again.
+	// When the instance gets a NAT port, install the rules with which services on the same bridge can reach it. This also restores them after a
+	// firewall flush, because the provider repairs a flush by removing the proxy devices and adding them again.
 	if instance.HasNAT && !r.hasNAT && !filtersBridges() {
 		logRuleError(runNft(nat.NeighboursScript))
 	}
 	r.hasNAT = instance.HasNAT
 
-	if wait, isValid := launcher.ParseWait(instance.Wait); isValid && instance.Wait != r.wait {
-		r.wait = instance.Wait
+	if wait, isValid := launcher.ParseWait(instance.Wait); isValid && instance.Wait != r.waitTag {
+		r.waitTag = instance.Wait
 		r.beginWait(wait, instance.HasRelay)
 	}
 	if !instance.HasRelay {
-		r.endHold(10 * time.Millisecond)
+		r.endHold(10 * time.Millisecond) // at once, because the relay is gone
 	}
 }
 
 // removeAll removes the rules after the container has exited.
 func (r *serverRules) removeAll() {
 	r.endHold(relayLag)
-	r.update(nat.Instance{})
+	r.update(nat.Instance{}) // an empty configuration requests no rules
 }
 
 // endHold makes the active hold expire after the given time, so that clients can reach the next instance's relay.
@@ -176,8 +177,8 @@ func (r *serverRules) beginWait(wait launcher.Wait, hasRelay bool) {
 // writeClosedRules installs or renews the rules for closed ports, and deletes the flows that began before those rules. If no ports are closed, it removes
 // the rules.
 func (r *serverRules) writeClosedRules() {
-	r.renewed = time.Now()
-	closed, isValid := launcher.ParseClosedPorts(r.closed)
+	r.renewedAt = time.Now()
+	closed, isValid := launcher.ParseClosedPorts(r.closedPortsTag)
 	if !isValid {
 		err := runNft(nat.EndClosedScript(r.id))
 		r.hasClosedRules = err != nil
@@ -186,7 +187,7 @@ func (r *serverRules) writeClosedRules() {
 	}
 
 	r.hasClosedRules = true
-	logRuleError(runNft(nat.ClosedScript(r.id, closed, r.renewed)))
+	logRuleError(runNft(nat.ClosedScript(r.id, closed, r.renewedAt)))
 
 	var stale []trackedFlow
 	logRuleError(eachFlow(func(f trackedFlow) {

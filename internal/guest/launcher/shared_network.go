@@ -125,13 +125,14 @@ func followOwner(s launcher.Settings, ready func()) error {
 		}
 	}
 
-	err := errors.Join(unix.Sethostname([]byte(owner.names.Host)), mountOver("/etc/hostname", owner.names.Host+"\n"),
-		mountOver("/etc/hosts", owner.names.Hosts), mountOver("/etc/resolv.conf", owner.names.Resolver))
+	err := errors.Join(unix.Sethostname([]byte(owner.names.Host)), mountContentOver("/etc/hostname", owner.names.Host+"\n"),
+		mountContentOver("/etc/hosts", owner.names.Hosts), mountContentOver("/etc/resolv.conf", owner.names.Resolver))
 	if err != nil {
 		return fmt.Errorf("could not take the names of %s: %w", s.Network.Joins, err)
 	}
 	ready()
 
+	// The files in launcher.Folder are now mounted over those in /etc. The loop ends when the owner stops.
 	for owner.messages.Decode(&owner.names) == nil {
 		warnOnError("write /etc/hosts", os.WriteFile(launcher.Folder+"/hosts", []byte(owner.names.Hosts), 0o644))
 		warnOnError("write /etc/resolv.conf", os.WriteFile(launcher.Folder+"/resolv.conf", []byte(owner.names.Resolver), 0o644))
@@ -142,7 +143,7 @@ func followOwner(s launcher.Settings, ready func()) error {
 		time.Sleep(time.Second)
 	}
 	if s.OnFailure { // after the stop signal, process 1 would exit without a restart
-		s.StopSignal = ""
+		s.StopSignal = "" // reboot at once instead
 	}
 	return stopAndReboot(s.StopSignal, time.Duration(s.StopSeconds)*time.Second)
 }

@@ -29,7 +29,8 @@ func awaitShares(shares []launcher.Share) error {
 	began := time.Now()
 	for _, share := range shares {
 		_ = os.WriteFile(launcher.Waiting, []byte(launcher.WaitsForShare+share.String()), 0o644)
-		_ = createMountPoint(share.Path, true) // a folder mounted from the server may hide the tmpfs
+		const isFolder = true
+		_ = createMountPoint(share.Path, isFolder) // the path may be missing, because a folder mounted from the server can hide the tmpfs
 		for delay := 10 * time.Millisecond; !isShare(share.Path); delay = min(2*delay, time.Second) {
 			if time.Since(began) > shareTimeout && isCandidate() {
 				return fmt.Errorf("the server could not mount the share %s. "+
@@ -51,8 +52,8 @@ func isShare(folder string) bool {
 	return kind == unix.NFS_SUPER_MAGIC || kind == unix.CIFS_SUPER_MAGIC || kind == unix.SMB2_SUPER_MAGIC
 }
 
-// awaitExport implements the toolbox subcommand launcher.Await: it waits until the server has mounted a share at folder.
-func awaitExport(folder string) error {
+// awaitToolboxShare implements the toolbox subcommand launcher.Await: it waits until the server has mounted a share at folder.
+func awaitToolboxShare(folder string) error {
 	for began := time.Now(); !isShare(folder); time.Sleep(100 * time.Millisecond) {
 		if time.Since(began) > shareTimeout {
 			return errors.New("the node could not mount it")

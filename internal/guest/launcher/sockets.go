@@ -17,15 +17,15 @@ import (
 
 // TCP states, as bits that can be combined for readSockets.
 const (
-	established = 1 << unix.BPF_TCP_ESTABLISHED
-	listening   = 1 << unix.BPF_TCP_LISTEN
+	stateEstablished = 1 << unix.BPF_TCP_ESTABLISHED
+	stateListening   = 1 << unix.BPF_TCP_LISTEN
 )
 
 // socket is a TCP socket of the container.
 type socket struct {
 	state         int
-	port          int           // local port
-	address       netip.Addr    // local address
+	localPort     int           // local port
+	localAddress  netip.Addr    // local address
 	hasUnsent     bool          // the send queue is not empty
 	sinceSent     time.Duration // time since data was last sent
 	sinceReceived time.Duration // time since data was last received
@@ -49,8 +49,9 @@ const inetDiagInfo = 2
 // readSockets returns the IPv4 and IPv6 TCP sockets that are in one of the given states.
 func readSockets(states int) (sockets []socket, err error) {
 	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
+		// struct inet_diag_req_v2: family, protocol, the attributes to return, padding, the states, and an empty socket ID.
 		request := slices.Concat([]byte{family, unix.IPPROTO_TCP, 1 << (inetDiagInfo - 1), 0}, nativeUint32(states), make([]byte, 48))
-		entries, err := dump(unix.NETLINK_SOCK_DIAG, unix.SOCK_DIAG_BY_FAMILY, request)
+		entries, err := netlinkList(unix.NETLINK_SOCK_DIAG, unix.SOCK_DIAG_BY_FAMILY, request)
 		if err != nil {
 			return nil, fmt.Errorf("could not list the sockets: %w", err)
 		}
@@ -75,7 +76,7 @@ func parseSocket(entry []byte) socket {
 	info.Last_data_recv = binary.NativeEndian.Uint32(padded[unsafe.Offsetof(info.Last_data_recv):])
 
 	return socket{
-		state: 1 << d.State, port: int(binary.BigEndian.Uint16(d.Port[:])), address: address, hasUnsent: d.Unsent > 0,
+		state: 1 << d.State, localPort: int(binary.BigEndian.Uint16(d.Port[:])), localAddress: address, hasUnsent: d.Unsent > 0,
 		sinceSent: time.Duration(info.Last_data_sent) * time.Millisecond, sinceReceived: time.Duration(info.Last_data_recv) * time.Millisecond,
 	}
 }

@@ -25,9 +25,9 @@ const allProcesses = -1
 
 // supervisor acts as the container's init process: it forwards signals and reaps orphans.
 type supervisor struct {
-	signals   chan os.Signal
-	status    int                     // exit status of the process that was reaped last, or 128 plus the signal that killed it
-	forwarded map[syscall.Signal]bool // the signals that have been forwarded
+	signals    chan os.Signal
+	exitStatus int                     // exit status of the process that was reaped last, or 128 plus the signal that killed it
+	forwarded  map[syscall.Signal]bool // the signals that have been forwarded
 }
 
 // supervise runs a command as a child process, and returns when the child has exited.
@@ -57,12 +57,12 @@ func (s *supervisor) reap(awaited int) bool {
 	for {
 		var result unix.WaitStatus
 		pid, err := unix.Wait4(allProcesses, &result, unix.WNOHANG, nil)
-		if pid <= 0 {
+		if pid <= 0 { // no more children have exited
 			return errors.Is(err, unix.ECHILD) || (awaited == allProcesses && !hasOtherChildren())
 		}
-		s.status = result.ExitStatus()
+		s.exitStatus = result.ExitStatus()
 		if result.Signaled() {
-			s.status = 128 + int(result.Signal())
+			s.exitStatus = 128 + int(result.Signal())
 		}
 		if pid == awaited {
 			return true
@@ -87,10 +87,10 @@ func runAsInit(command []string, daemon bool) error {
 	if err != nil {
 		return err
 	}
-	if daemon && s.status == 0 && len(s.forwarded) == 0 {
+	if daemon && s.exitStatus == 0 && len(s.forwarded) == 0 {
 		s.await(allProcesses)
 	}
-	os.Exit(s.status)
+	os.Exit(s.exitStatus)
 	return nil
 }
 
@@ -102,16 +102,16 @@ func restartOnFailure(command []string, stopSignal string) error {
 		return err
 	}
 
-	stop := unix.SignalNum(stopSignal) // 0 for a real-time signal
+	stop := unix.SignalNum(stopSignal) // 0 for a real-time signal, in which case any forwarded signal counts as a stop
 	stopRequested := s.forwarded[stop] || (stop == 0 && len(s.forwarded) > 0)
 
 	switch {
 	case stopRequested:
-	case s.status == 0 && isRestartable():
-		s.completeJob()
-	case s.status != 0 && !isCandidate():
+	case s.exitStatus == 0 && hasStopHook():
+		s.completeJob() // has the server stop the container, because Incus would restart it after an exit
+	case s.exitStatus != 0 && !isCandidate(): // during the health gate, the provider decides about restarts
 		warnOnError("restart the container", unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART))
 	}
-	os.Exit(s.status)
+	os.Exit(s.exitStatus)
 	return nil
 }

@@ -40,7 +40,7 @@ func mayHaveFiles(path string) bool {
 	}
 	return filepath.WalkDir(path, func(_ string, entry fs.DirEntry, err error) error {
 		if err == nil && !entry.IsDir() {
-			return fs.ErrExist
+			return fs.ErrExist // ends the walk at the first file
 		}
 		if entry != nil && entry.Name() == "lost+found" {
 			return fs.SkipDir
@@ -68,20 +68,20 @@ func runToolboxCommand(tool, path string) error {
 			}
 			return err
 		})
-	case launcher.Enter:
+	case launcher.Enter: // makes the folder the container's root
 		return unix.Mount(path, "/", "", unix.MS_BIND, "")
 	case launcher.Mkdir:
 		return os.MkdirAll(path, 0o755)
 	case launcher.Provide:
 		return errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.MkdirAll(path, 0o777))
-	case launcher.Mark:
+	case launcher.Mark: // a mark is an empty folder whose name identifies the data in a shared volume
 		return createMark(path)
 	case launcher.Marks:
 		return printMarks(path)
 	case launcher.Rmdir:
 		return unix.Rmdir(path)
 	case launcher.Await:
-		return awaitExport(path)
+		return awaitToolboxShare(path)
 	case launcher.Missing:
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 			fmt.Print(launcher.Missing)

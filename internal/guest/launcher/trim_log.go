@@ -36,7 +36,7 @@ func trimLog(file *os.File) {
 		if info.Size < holeEnd { // LXC has emptied the file
 			holeEnd = 0
 		}
-		if info.Size-holeEnd < launcher.LogKept*3/2 {
+		if info.Size-holeEnd < launcher.LogKept*3/2 { // trim only once the excess is half of LogKept
 			continue
 		}
 

@@ -99,7 +99,7 @@ func exists(file string) bool {
 	return err == nil
 }
 
-func (w *watcher) current() (launcher.Watch, launcher.Status) {
+func (w *watcher) watchAndStatus() (launcher.Watch, launcher.Status) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.watch, w.status
@@ -108,11 +108,11 @@ func (w *watcher) current() (launcher.Watch, launcher.Status) {
 // syncWithIncus reads the Watch from Incus and reports the ready state, each time that syncNeeded fires. The state is reported repeatedly, because Incus
 // forgets it when it restarts, and a write by an apply may undo it.
 func (w *watcher) syncWithIncus() {
-	known := "no Watch has this text"
+	lastText := "no Watch has this text" // so that the first read counts as a change, even if the tag is empty
 	for range w.syncNeeded {
 		text, err := readTag(launcher.WatchKey)
-		if err == nil && text != known {
-			known = text
+		if err == nil && text != lastText {
+			lastText = text
 			w.mu.Lock()
 			w.watch = launcher.ParseWatch(text)
 			w.mu.Unlock()
@@ -120,7 +120,7 @@ func (w *watcher) syncWithIncus() {
 			w.beaconChanged.wake()
 		}
 
-		_, status := w.current()
+		_, status := w.watchAndStatus()
 		if errors.Join(err, reportReady(status == launcher.Healthy && !w.HidesReady)) != nil {
 			time.AfterFunc(5*time.Second, w.syncNeeded.wake)
 		}
@@ -133,17 +133,18 @@ func (w *watcher) checkForever() {
 	tracker := launcher.Tracker{WasSick: readBackoff().IsSick}
 	output := ""
 	for {
-		watch, _ := w.current()
+		watch, _ := w.watchAndStatus()
 		if len(watch.Probes) == 0 {
 			tracker = launcher.Tracker{}
-			w.publish(launcher.Unchecked, "")
+			w.publishStatus(launcher.Unchecked, "")
 			<-w.watchChanged
 			continue
 		}
 
-		w.publish(tracker.Status(), output)
+		w.publishStatus(tracker.Status(), output)
 		if tracker.NeedsRestart(watch) {
-			w.restart(watch.Restart)
+			stopTimeout := watch.Restart
+			w.restart(stopTimeout)
 		}
 
 		wait := tracker.Pause(watch)
@@ -161,8 +162,8 @@ func (w *watcher) checkForever() {
 	}
 }
 
-// publish announces a changed status: in launcher.HealthFile, to the other replicas, in the log, and to Incus.
-func (w *watcher) publish(status launcher.Status, output string) {
+// publishStatus announces a changed status: in launcher.HealthFile, to the other replicas, in the log, and to Incus.
+func (w *watcher) publishStatus(status launcher.Status, output string) {
 	w.mu.Lock()
 	before := w.status
 	w.status = status
@@ -221,6 +222,7 @@ func (w *watcher) restart(stopTimeout time.Duration) {
 	if !last.Allows(time.Now()) {
 		return
 	}
+	// The provider sets this tag (app.KeyPaused) while restarts are turned off.
 	if paused, err := readTag(tagPrefix + "paused"); err != nil || paused != "" || isCandidate() {
 		return
 	}
