@@ -19,7 +19,7 @@ var loaded sync.Map
 
 // For returns the launcher's executable for an Incus architecture, or "" if the provider was built without it.
 func For(architecture string) string {
-	if placeholders {
+	if usesPlaceholders { // only in tests
 		return placeholder("launcher", architecture)
 	}
 	read, _ := loaded.LoadOrStore(architecture, sync.OnceValue(func() string {

@@ -47,7 +47,7 @@ func (p *Packed) load(architecture string) (Program, error) {
 
 // unpack decompresses the executable for an architecture. It returns no content and no error if there is none.
 func (p *Packed) unpack(architecture string) ([]byte, error) {
-	if placeholders {
+	if usesPlaceholders { // only in tests
 		return []byte(placeholder(p.Name, architecture)), nil
 	}
 
