@@ -48,27 +48,27 @@ func Print(out io.Writer, folder string, arguments []string, pause func() bool) 
 type Printer struct {
 	out         io.Writer
 	folder      fs.FS
-	read        map[string]position // keyed by file name
+	positions   map[string]position // keyed by file name
 	headingFile string              // the file whose heading was printed last
-	midLine     bool                // the output so far doesn't end with a newline
+	isMidLine   bool                // the output so far doesn't end with a newline
 }
 
 // NewPrinter returns a Printer that has printed nothing yet. The files of the folder must implement io.ReaderAt.
 func NewPrinter(out io.Writer, folder fs.FS) *Printer {
-	return &Printer{out: out, folder: folder, read: map[string]position{}}
+	return &Printer{out: out, folder: folder, positions: map[string]position{}}
 }
 
 // position is how far a file has been read.
 type position struct {
-	offset  int64
-	context []byte // the bytes just before offset, used to find the position again after the file was cut
+	offset    int64
+	lastBytes []byte // the bytes just before offset, used to find the position again after the file was cut
 }
 
 const (
-	// endedSize is the size to which the server cuts a longer file when its run has ended, keeping the end; see package server/logs.
-	endedSize = 1 << 20
-	// contextSize is the maximum length of position.context.
-	contextSize = 1 << 10
+	// cutSize is the size to which the server cuts a longer file when its run has ended, keeping the end; see package server/logs.
+	cutSize = 1 << 20
+	// maxLastBytes is the maximum length of position.lastBytes.
+	maxLastBytes = 1 << 10
 )
 
 // run is one file of the log.
@@ -114,6 +114,7 @@ func (p *Printer) readFrom(r run, offset int64) ([]byte, error) {
 	}
 	defer func() { _ = file.Close() }()
 
+	// The launcher trims a file at about 1.5 times LogKept, so there is normally only the hole before the last 2 times LogKept bytes.
 	offset = max(offset, r.file.Size()-2*launcher.LogKept)
 	text := make([]byte, r.file.Size()-offset)
 	n, err := file.(io.ReaderAt).ReadAt(text, offset)
@@ -132,19 +133,20 @@ func (p *Printer) SkipAllBut(lines int) error {
 	all, err := p.listRuns()
 	for _, r := range slices.Backward(all) {
 		if lines == 0 {
-			p.read[r.File] = position{offset: r.file.Size()}
+			p.positions[r.File] = position{offset: r.file.Size()}
 			continue
 		}
 		text, err := p.readFrom(r, 0)
 		if err != nil {
 			return err
 		}
-		rotated := r.file.Size() - int64(len(text))
+		textStart := r.file.Size() - int64(len(text))
+		// Cut the lines to print off the end. The rest counts as read.
 		for ; lines > 0 && len(text) > 0; lines-- {
 			text = text[:bytes.LastIndexByte(text[:len(text)-1], '\n')+1]
 		}
 		if len(text) > 0 {
-			p.read[r.File] = position{offset: rotated + int64(len(text))}
+			p.positions[r.File] = position{offset: textStart + int64(len(text))}
 		}
 	}
 	return err
@@ -155,13 +157,13 @@ func (p *Printer) readNew(r run, at position) ([]byte, error) {
 	switch size := r.file.Size(); {
 	case size == at.offset:
 		return nil, nil
-	case size == endedSize && len(at.context) > 0: // the file was probably cut, which shifts all offsets
+	case size == cutSize && len(at.lastBytes) > 0: // the file was probably cut, which shifts all offsets
 		text, err := p.readFrom(r, 0)
-		if found := bytes.LastIndex(text, at.context); found >= 0 {
-			text = text[found+len(at.context):]
+		if found := bytes.LastIndex(text, at.lastBytes); found >= 0 {
+			text = text[found+len(at.lastBytes):]
 		}
 		return text, err
-	case size == endedSize:
+	case size == cutSize: // probably cut too, but there are no last bytes to search for
 		return p.readFrom(r, min(at.offset, size))
 	case size < at.offset: // the file was emptied
 		return p.readFrom(r, 0)
@@ -173,13 +175,13 @@ func (p *Printer) readNew(r run, at position) ([]byte, error) {
 func (p *Printer) PrintNew() error {
 	all, err := p.listRuns()
 	for _, r := range all {
-		at, seen := p.read[r.File]
+		at, seen := p.positions[r.File]
 		text, err := p.readNew(r, at)
 		if err != nil {
 			return err
 		}
-		last := slices.Concat(at.context, text[max(len(text)-contextSize, 0):])
-		p.read[r.File] = position{r.file.Size(), last[max(len(last)-contextSize, 0):]}
+		last := slices.Concat(at.lastBytes, text[max(len(text)-maxLastBytes, 0):])
+		p.positions[r.File] = position{r.file.Size(), last[max(len(last)-maxLastBytes, 0):]}
 		if seen && len(text) == 0 {
 			continue
 		}
@@ -195,13 +197,13 @@ func (p *Printer) print(r run, text []byte) error {
 	text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")) // the console is a terminal
 	if p.headingFile != r.File {
 		heading := r.Mark() + "\n"
-		if p.midLine {
+		if p.isMidLine {
 			heading = "\n" + heading
 		}
 		text = append([]byte(heading), text...)
 	}
 	p.headingFile = r.File
-	p.midLine = !bytes.HasSuffix(text, []byte("\n"))
+	p.isMidLine = !bytes.HasSuffix(text, []byte("\n"))
 	_, err := p.out.Write(text)
 	return err
 }
