@@ -88,5 +88,6 @@ func destinationMatch(listen netip.AddrPort) string {
 // existed. The flow's entry must be deleted, or the sender's retries would keep going to the server itself.
 func MissesClosedPort(c launcher.ClosedPorts, f Flow) bool {
 	isPort := func(p launcher.ClosedPort) bool { return p.Listen.Port() == f.Original.To.Port() }
+	// Without NAT, the replies come from the address that the packets were sent to.
 	return !f.IsConnected && f.Original.To == f.Reply.From && slices.ContainsFunc(c.Ports, isPort)
 }

@@ -9,8 +9,8 @@ import (
 
 // Instance holds the parts of an instance's configuration that determine its firewall rules on the server.
 type Instance struct {
-	Wait        string // the value of launcher.WaitKey
-	ClosedPorts string // the value of launcher.ClosedKey
+	Wait        string // the value of launcher.WaitKey: a request to make clients wait during an update
+	ClosedPorts string // the value of launcher.ClosedKey: the published ports that an update keeps closed
 	HasRelay    bool   // the instance has a TCP proxy device without NAT, for which an Incus process relays the connections
 	HasNAT      bool   // the instance has a proxy device with NAT
 	Interface   string // name of the server-side interface of the instance's eth0

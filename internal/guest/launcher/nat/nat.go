@@ -40,26 +40,26 @@ type Flow struct {
 // View holds what is needed to classify flows for one instance: the addresses of the instance and of the server, and the NAT rules.
 type View struct {
 	Instance, Server []netip.Addr
-	rules            []Rule // the current rules of all instances
-	ports            []Rule // the rules that forward to this instance, or did so earlier
+	allRules         []Rule // the current rules of all instances
+	ownRules         []Rule // the rules that forward to this instance, or did so earlier
 }
 
 // With returns a copy of the view with the server's current rules. The copy remembers the ports that the instance had before.
 func (v View) With(rules []Rule) View {
-	v.ports = slices.Clone(v.ports)
+	v.ownRules = slices.Clone(v.ownRules)
 	for _, r := range rules {
-		if slices.Contains(v.Instance, r.Target) && !slices.Contains(v.ports, r) {
-			v.ports = append(v.ports, r)
+		if slices.Contains(v.Instance, r.Target) && !slices.Contains(v.ownRules, r) {
+			v.ownRules = append(v.ownRules, r)
 		}
 	}
-	v.rules = rules
+	v.allRules = rules
 	return v
 }
 
 // Rules returns the current rules whose port numbers overlap with the instance's ports. No other rule affects Classify.
 func (v View) Rules() []Rule {
-	return slices.DeleteFunc(slices.Clone(v.rules), func(r Rule) bool {
-		return !slices.ContainsFunc(v.ports, func(port Rule) bool { return port.First <= r.Last && r.First <= port.Last })
+	return slices.DeleteFunc(slices.Clone(v.allRules), func(r Rule) bool {
+		return !slices.ContainsFunc(v.ownRules, func(port Rule) bool { return port.First <= r.Last && r.First <= port.Last })
 	})
 }
 
@@ -89,7 +89,7 @@ func (v View) Classify(f Flow) FlowAction {
 		return Keep
 	case !f.IsConnected:
 		return Forget
-	case slices.Contains(v.Instance, f.Reply.From.Addr()):
+	case slices.Contains(v.Instance, f.Reply.From.Addr()): // an established connection that still ends at this instance
 		return Draining
 	}
 	return Keep
@@ -98,12 +98,12 @@ func (v View) Classify(f Flow) FlowAction {
 // isOutdated reports whether frontend is one of the instance's published ports, and a flow from there to backend contradicts the current rules. That is the
 // case if the port is now forwarded elsewhere, or if the port is closed and backend is the instance.
 func (v View) isOutdated(protocol byte, frontend, backend netip.AddrPort) bool {
-	if !slices.ContainsFunc(v.ports, func(r Rule) bool { return v.matches(r, protocol, frontend) }) {
+	if !slices.ContainsFunc(v.ownRules, func(r Rule) bool { return v.matches(r, protocol, frontend) }) {
 		return false
 	}
 
 	isOpen := false
-	for _, r := range v.rules {
+	for _, r := range v.allRules {
 		if !v.matches(r, protocol, frontend) {
 			continue
 		}

@@ -18,7 +18,7 @@ import (
 // A rejection is either a TCP reset with the sequence number 0, or an ICMP error if no host has the address or a firewall rejects the packet.
 // Connections from the server directly to an instance's address are still rejected, because health checks make such connections.
 const (
-	sets = `
+	setDeclarations = `
 add table TABLE
 add set TABLE v4 { type ipv4_addr . inet_service; flags timeout; }
 add set TABLE v6 { type ipv6_addr . inet_service; flags timeout; }
@@ -75,7 +75,7 @@ func HoldScript(w launcher.Wait, server []netip.Addr) string {
 
 // buildScript returns a script that installs rules in a table, and adds the ports of a wait to the table's sets.
 func buildScript(table, rules string, w launcher.Wait, server []netip.Addr) string {
-	text := strings.ReplaceAll(sets, "TABLE", table) + rules
+	text := strings.ReplaceAll(setDeclarations, "TABLE", table) + rules
 	for _, port := range expandWildcards(w.Ports, server) {
 		set := "v4"
 		if port.Addr().Is6() {
