@@ -26,8 +26,9 @@ func Copy(source, target string, report func(launcher.Progress)) error {
 	w := newWriter(target, report)
 
 	// The first pass adds up the sizes, and checks that every file is readable and not in use.
-	before, err := walk(source, func(name string, stat *syscall.Stat_t) error {
-		if w.reportIfDue(); stat.Mode&unix.S_IFMT != unix.S_IFREG {
+	hashBefore, err := walk(source, func(name string, stat *syscall.Stat_t) error {
+		w.reportIfDue()
+		if stat.Mode&unix.S_IFMT != unix.S_IFREG {
 			return nil
 		}
 		w.Total += stat.Size
@@ -51,7 +52,7 @@ func Copy(source, target string, report func(launcher.Progress)) error {
 	// The second pass copies, and the third detects changes.
 	c := copier{w, source, map[inode]string{}, map[inode]int{}}
 	_, err = walk(source, c.copyEntry)
-	if after, _ := walk(source, func(string, *syscall.Stat_t) error { return nil }); after != before {
+	if hashAfter, _ := walk(source, func(string, *syscall.Stat_t) error { return nil }); hashAfter != hashBefore {
 		return errors.New("it is in use: a program has changed it during the copy")
 	}
 	if err != nil {
@@ -124,7 +125,7 @@ func (c copier) copyEntry(name string, stat *syscall.Stat_t) (err error) {
 	switch {
 	case h.Typeflag == 0:
 		return nil // skip a socket, which its program creates again
-	case c.firstLink[id] != "":
+	case c.firstLink[id] != "": // another hard link to a file that has been copied
 		h.Typeflag, h.Linkname = tar.TypeLink, c.firstLink[id]
 	case h.Typeflag == tar.TypeSymlink:
 		h.Linkname, err = os.Readlink(path)
@@ -168,7 +169,7 @@ func (c copier) countLink(id inode, stat *syscall.Stat_t) {
 // readXattrs returns the extended attributes of an entry that should be copied, as PAX records for a tar header.
 func (c copier) readXattrs(entry string) (map[string]string, error) {
 	path := filepath.Join(c.source, entry)
-	n, err := unix.Llistxattr(path, nil)
+	n, err := unix.Llistxattr(path, nil) // without a buffer, this returns only the size of the list
 	if err == nil && n > 0 {
 		n, err = unix.Llistxattr(path, c.buffer)
 	}

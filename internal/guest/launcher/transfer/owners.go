@@ -55,7 +55,7 @@ func (w *writer) setOwner(path string, h *tar.Header) (mode uint32, err error) {
 		{h.Uid, unix.S_ISUID, func(id int) error { return unix.Lchown(path, id, -1) }},
 		{h.Gid, unix.S_ISGID, func(id int) error { return unix.Lchown(path, -1, id) }},
 	} {
-		err := error(unix.EINVAL)
+		err := error(unix.EINVAL)                              // treat an invalid number like an ID that Linux has rejected
 		if owner.id >= 0 && int64(owner.id) < math.MaxUint32 { // Linux would truncate a larger number
 			err = owner.chown(owner.id)
 		}

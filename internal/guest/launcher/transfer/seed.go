@@ -28,7 +28,7 @@ const (
 // other mounts may have created them.
 func NeedsSeed(folder string) bool {
 	top := folder + "/" // the slash makes WalkDir follow a symbolic link
-	found := filepath.WalkDir(top, func(at string, entry fs.DirEntry, err error) error {
+	walkErr := filepath.WalkDir(top, func(at string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil, at == top:
 			return err
@@ -37,9 +37,9 @@ func NeedsSeed(folder string) bool {
 		case entry.IsDir(), isMountPoint(at):
 			return nil
 		}
-		return fs.ErrExist
+		return fs.ErrExist // ends the walk at the first file
 	})
-	return found == nil || exists(filepath.Join(folder, seedLockFile))
+	return walkErr == nil || exists(filepath.Join(folder, seedLockFile))
 }
 
 // Seed copies the entries of source that are missing in target. It overwrites no file, and does nothing if source doesn't exist.
@@ -48,14 +48,14 @@ func Seed(source, target string) error {
 		return nil
 	}
 
-	mark := filepath.Join(target, seedLockFile)
-	lock, err := os.OpenFile(mark, os.O_RDWR|os.O_CREATE, 0o666)
+	lockPath := filepath.Join(target, seedLockFile)
+	lock, err := os.OpenFile(lockPath, os.O_RDWR|os.O_CREATE, 0o666)
 	if err != nil {
 		return err
 	}
 	defer lock.Close()
 	err = unix.Flock(int(lock.Fd()), unix.LOCK_EX)
-	if !hasName(lock, mark) { // another replica has finished and removed the lock file
+	if !hasName(lock, lockPath) { // another replica has finished and removed the lock file
 		return nil
 	}
 	if err != nil {
@@ -71,7 +71,7 @@ func Seed(source, target string) error {
 	if err != nil {
 		return err
 	}
-	return os.Remove(mark)
+	return os.Remove(lockPath)
 }
 
 // hasName reports whether the path name still refers to the open file. It opens the path again, because NFS would answer a stat from its cache.
@@ -101,14 +101,14 @@ func seedEntry(from, target, name string, info fs.FileInfo) error {
 			return err
 		}
 		copyMetadata(to, info)
-	case exists(to):
+	case exists(to): // never overwrite
 	case info.Mode().IsRegular():
-		next := filepath.Join(target, seedTempFile)
-		if err := copyContent(from, next); err != nil {
+		tempFile := filepath.Join(target, seedTempFile)
+		if err := copyContent(from, tempFile); err != nil {
 			return err
 		}
-		copyMetadata(next, info)
-		return os.Rename(next, to)
+		copyMetadata(tempFile, info)
+		return os.Rename(tempFile, to)
 	case info.Mode()&fs.ModeSymlink != 0:
 		link, err := os.Readlink(from)
 		if err != nil {

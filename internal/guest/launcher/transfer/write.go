@@ -38,17 +38,17 @@ type writer struct {
 	target string
 	// folders holds the folders that the writer has created, with their headers; the header is nil for a folder without an entry of its own. Entries are
 	// written only into these folders, so a symbolic link is never followed.
-	folders  map[string]*tar.Header
-	buffer   []byte
-	report   func(launcher.Progress)
-	reported time.Time
+	folders    map[string]*tar.Header
+	buffer     []byte
+	report     func(launcher.Progress)
+	reportedAt time.Time
 
-	lastUnmapped string // see recordUnmapped
+	lastUnmapped string // the entry that was last counted for having an ID outside the container's range
 }
 
 func newWriter(target string, report func(launcher.Progress)) *writer {
 	_ = unix.Rmdir(filepath.Join(target, "lost+found")) // a new ext4 file system has this empty folder
-	return &writer{target: target, folders: map[string]*tar.Header{".": nil}, buffer: make([]byte, chunkSize), report: report, reported: time.Now()}
+	return &writer{target: target, folders: map[string]*tar.Header{".": nil}, buffer: make([]byte, chunkSize), report: report, reportedAt: time.Now()}
 }
 
 // preparePath returns the full path for an entry, and creates its parent folders. It rejects a name that leads outside the target.
@@ -171,7 +171,7 @@ func (w *writer) setMetadata(path string, h *tar.Header) error {
 		}
 	}
 
-	times := []unix.Timespec{{Nsec: unix.UTIME_OMIT}, unix.NsecToTimespec(h.ModTime.UnixNano())}
+	times := []unix.Timespec{{Nsec: unix.UTIME_OMIT}, unix.NsecToTimespec(h.ModTime.UnixNano())} // the access time, then the modification time
 	if !h.AccessTime.IsZero() {
 		times[0] = unix.NsecToTimespec(h.AccessTime.UnixNano())
 	}
@@ -186,8 +186,8 @@ func isPortableXattr(name string) bool {
 
 // reportIfDue reports the progress, at most once per reportInterval.
 func (w *writer) reportIfDue() {
-	if time.Since(w.reported) >= reportInterval {
-		w.reported = time.Now()
+	if time.Since(w.reportedAt) >= reportInterval {
+		w.reportedAt = time.Now()
 		w.report(w.Progress)
 	}
 }
