@@ -17,14 +17,14 @@ import (
 // checkPortOpen adds a fault if the new version has closed a port that it must keep open. It skips a TCP port whose page was requested, because
 // comparePage covers that case.
 func (v *Verdict) checkPortOpen(e Evidence, before page.Page) {
-	if e.Open == nil {
+	if e.Open == nil { // the open ports are unknown
 		return
 	}
 
 	addClosedFault := func(name string) {
 		v.Faults = append(v.Faults, Finding{Port: before.Port, Text: "it doesn't listen on port " + name + " any more", IsClosed: true})
 	}
-	wasRequested := before.Works() && e.Answers.On(before.Port).Port != 0
+	wasRequested := before.Works() && e.Answers.On(before.Port).Port != 0 // a port without a page gives the zero Page
 	if before.NeedsTCP && !wasRequested && !slices.Contains(e.Open.TCP, before.Port) {
 		addClosedFault(fmt.Sprint(before.Port))
 	}
@@ -48,18 +48,18 @@ func (v *Verdict) comparePage(e Evidence, before, after page.Page) {
 	}
 
 	switch {
-	case isClosed && !before.NeedsTCP && e.servesElsewhere():
+	case isClosed && !before.NeedsTCP && e.servesElsewhere(): // the configuration doesn't name the port, so the new version may drop it
 		addFinding(&v.Doubts, "is gone, because the new version has closed that port")
-	case !after.Works():
+	case !after.Works(): // no response, or a 5xx
 		addFinding(faults, "%s", after.Result())
 	case !before.IsAvailable(), hasMovedToLogin(before, after): // no finding: there is nothing to compare with, or the page now requires a login
-	case before.IsSuccess() && after.IsMissing():
+	case before.IsSuccess() && after.IsMissing(): // from 2xx to 404 or 410
 		addFinding(faults, "%s, but the old version answered %d", after.ResponseText(), before.Status)
-	case !after.IsAvailable(), after.Status == http.StatusForbidden && !before.IsGuarded():
+	case !after.IsAvailable(), after.Status == http.StatusForbidden && !before.IsGuarded(): // another 4xx, or access is newly forbidden
 		addFinding(&v.Doubts, "%s, but the old version answered %d", after.ResponseText(), before.Status)
 	case hasShrunk(before, after) && after.HasErrorTitle && !before.HasErrorTitle:
 		addFinding(faults, "is an error page, and has shrunk from about %d to %d bytes", before.Size, after.Size)
-	case after.Target != before.Target:
+	case after.Target != before.Target: // the redirects end at a different path; a loop has no Target
 		const loop = "a loop of redirects"
 		addFinding(&v.Doubts, "ends at %s instead of %s", cmp.Or(after.Target, loop), cmp.Or(before.Target, loop))
 	case hasShrunk(before, after):

@@ -50,7 +50,7 @@ type Finding struct {
 	Port      int
 	Text      string // such as "its page / on port 80 answers 500"
 	IsClosed  bool   // the port is closed
-	Complaint string // the text of the error page, if any; see page.Page
+	Complaint string // the text of the error page, if any; it may contain a secret
 }
 
 // Of compares the evidence with its baseline, and returns the findings and the deadline.
@@ -58,7 +58,7 @@ func Of(e Evidence) Verdict {
 	var v Verdict
 	for _, before := range e.Before {
 		v.checkPortOpen(e, before)
-		if after := e.Answers.On(before.Port); before.Works() && after.Port != 0 {
+		if after := e.Answers.On(before.Port); before.Works() && after.Port != 0 { // Port is 0 if there is no result for the new version
 			v.comparePage(e, before, after)
 		}
 	}
