@@ -141,7 +141,7 @@ var tables = []table{
 		path:  "internal/guest/launcher/transfer/seed_test.go",
 		rules: []string{"seed.go NeedsSeed Seed seedEntry"},
 		excuses: map[string]string{
-			`Seed: !hasName(lock, mark) is false`: "another replica would have to end its seed between two calls",
+			`Seed: !hasName(lock, lockPath) is false`: "another replica would have to end its seed between two calls",
 		},
 	},
 	{path: "internal/guest/launcher/shares_test.go", rules: []string{"shares.go maySeed"}},
