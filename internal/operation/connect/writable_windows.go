@@ -1,3 +1,4 @@
 package connect
 
-func writable(path string) bool { return existing(path) != "" }
+// writable reports whether the file exists. Windows has no access(2) with which to check the permission.
+func writable(path string) bool { return pathIfExists(path) != "" }
