@@ -24,15 +24,15 @@ import (
 var applyPhases = []phase{
 	// Before the rollout, while the old version still serves.
 	{run: restoreRules},                               // firewall rules that were flushed on the server
-	{run: abandonInstances, scope: clusterStacks},     // fences off the instances on offline and evacuated nodes
+	{run: abandonInstances, scope: clusterStacks},     // keeps the instances on offline and evacuated nodes from serving again
 	{run: retireAbandoned, scope: clusterStacks},      // deletes abandoned instances once their node is back
 	{run: sweepTemporaries},                           // deletes the temporary objects of a killed apply
 	{run: giveUpMove, scope: clusterStacks},           // ends an interrupted move whose old node is lost
 	{run: useKeptImages},                              // the images that an earlier destroy has kept
 	{run: provideSharedStorage, scope: clusterStacks}, // checks and creates the folders in shared_storage
 	{run: restoreBackup},                              // into new volumes, or as a restore point
-	{run: recordInterruptedBuilds, scope: stacks},     // the builds that an interrupted creation ran on the data
-	{run: chooseBuildForData},                         // chooses the build that starts on existing data
+	{run: recordInterruptedBuilds, scope: stacks},     // the image builds that an interrupted creation ran on the data
+	{run: chooseBuildForData},                         // chooses the image build that starts on existing data
 	{run: haltServices, scope: stacks},                // the services with running = false
 	{run: connectNetwork, scope: stacks},
 	{run: connectToUsedStacks},
@@ -53,7 +53,7 @@ var applyPhases = []phase{
 	{run: releaseImages},
 	{run: clearHaltedBackup},
 	{run: finishRestore},
-	{run: drill}, // comes last, so that a problem with backups doesn't prolong the downtime
+	{run: drill}, // a test restore of the latest backup; comes last, so that a problem with backups doesn't prolong the downtime
 }
 
 // These phases run inside the rollout, through rollout.Hooks. If a phase fails during the downtime, the rollout is rolled back.
@@ -66,7 +66,7 @@ var (
 	}
 	// whenStopped runs after the old instances have stopped.
 	whenStopped = []phase{{run: importWhileStopped, scope: stacks}}
-	// whenSaved runs after the rollout has taken the restore point.
+	// whenSaved runs after the rollout has taken the restore point, the snapshots to which a rollback returns.
 	whenSaved = []phase{{run: completeMove, scope: clusterStacks}, {run: upgradeDatabases, scope: stacks}}
 )
 
@@ -83,7 +83,7 @@ type workloadScope int
 const (
 	allWorkloads workloadScope = iota
 	stacks
-	clusterStacks
+	clusterStacks // the stacks on an Incus cluster
 )
 
 // Goal describes the work of an apply.
@@ -96,59 +96,59 @@ type Goal struct {
 	SandboxLeft bool // the last refresh found a sandbox that an earlier apply left behind
 }
 
-// apps returns the request for each service of a stack, or the single request of an App.
-func (q Goal) apps() []plan.Request {
-	if q.Stack != nil {
-		return q.Stack.Deployment.Services
+// requests returns the request for each service of a stack, or the single request of an App.
+func (goal Goal) requests() []plan.Request {
+	if goal.Stack != nil {
+		return goal.Stack.Deployment.Services
 	}
-	return []plan.Request{*q.App}
+	return []plan.Request{*goal.App}
 }
 
-func (q Goal) owner() string { return rollout.OwnerOf(q.apps()) }
+func (goal Goal) owner() string { return rollout.OwnerOf(goal.requests()) }
 
 // kind returns the narrowest scope that includes the workload.
-func (q Goal) kind() workloadScope {
+func (goal Goal) kind() workloadScope {
 	switch {
-	case q.Stack == nil:
+	case goal.Stack == nil:
 		return allWorkloads
-	case q.Stack.Move == nil:
+	case goal.Stack.Move == nil: // a standalone server has no other node to move to
 		return stacks
 	}
 	return clusterStacks
 }
 
-// hasTemporaries reports whether this apply or an earlier one may create temporary objects, such as sandboxes and helper containers.
-func (q Goal) hasTemporaries() bool {
-	if q.Stack != nil || q.SandboxLeft {
+// mayHaveTemporaries reports whether this apply or an earlier one may create temporary objects, such as sandboxes and helper containers.
+func (goal Goal) mayHaveTemporaries() bool {
+	if goal.Stack != nil || goal.SandboxLeft {
 		return true
 	}
 
-	hasBackup := q.Backup.To != "" || q.Backup.Before.To != ""
-	return hasBackup || q.App.Rollout.Rehearse || q.mayDuplicateVolumeNames()
+	hasBackup := goal.Backup.To != "" || goal.Backup.Before.To != ""
+	return hasBackup || goal.App.Rollout.Rehearse || goal.mayDuplicateVolumeNames()
 }
 
 // mayDuplicateVolumeNames reports whether several nodes may each have a volume with the same name. That happens while a stack moves between nodes, and
 // if an App has a shared volume in a local pool, where each node gets its own volume.
-func (q Goal) mayDuplicateVolumeNames() bool {
-	if q.Stack != nil {
-		return q.kind() == clusterStacks
+func (goal Goal) mayDuplicateVolumeNames() bool {
+	if goal.Stack != nil {
+		return goal.kind() == clusterStacks
 	}
 
-	repeats := func(v renderer.Volume) bool { return v.Shared && (v.Local || q.App.Replicas.PerNode) }
-	return slices.ContainsFunc(q.App.App.Volumes, repeats)
+	existsOnEachNode := func(v renderer.Volume) bool { return v.Shared && (v.Local || goal.App.Replicas.PerNode) }
+	return slices.ContainsFunc(goal.App.App.Volumes, existsOnEachNode)
 }
 
-// sandbox returns an isolated environment in which the given Apps of the group can be started on a copy of their data.
-func (q Goal) sandbox(e *rollout.Engine, wants []plan.Request) sandbox.Sandbox {
+// newSandbox returns an isolated environment in which the given Apps of the group can be started on a copy of their data.
+func (goal Goal) newSandbox(e *rollout.Engine, wants []plan.Request) sandbox.Sandbox {
 	s := sandbox.Sandbox{Engine: e, Wants: wants}
-	if q.Stack != nil {
-		s.Layout = q.Stack.Deployment.Layout
+	if goal.Stack != nil {
+		s.Layout = goal.Stack.Deployment.Layout
 	}
 	return s
 }
 
-func (q Goal) backupJob(e *rollout.Engine) *recovery.Job {
-	return &recovery.Job{Sandbox: q.sandbox(e, q.apps()), Intent: q.Backup}
+func (goal Goal) newRecoveryJob(e *rollout.Engine) *recovery.Job {
+	return &recovery.Job{Sandbox: goal.newSandbox(e, goal.requests()), Intent: goal.Backup}
 }
 
 // Report is the outcome of an apply.
@@ -160,7 +160,7 @@ type Report struct {
 	Err       error // the first failure; it contains a *rollout.Failure
 }
 
-// Remains reports whether the resource must be saved to state although its creation failed; see rollout.Result.Remains.
+// Remains reports whether the resource must be saved to state although its creation failed, because the failure has left instances behind.
 func (r Report) Remains() bool {
 	return slices.ContainsFunc(r.Results, func(result rollout.Result) bool { return result.Remains(r.Err) })
 }
@@ -169,21 +169,21 @@ func (r Report) Remains() bool {
 type operation struct {
 	Goal
 	Report
-	engine *rollout.Engine // holds the locks
-	backup *recovery.Job
+	engine      *rollout.Engine // holds the locks
+	recoveryJob *recovery.Job
 
 	// Only for a stack.
-	deployment deploy.Stack  // Goal.Stack.Deployment with the addresses of the new instances
-	links      *deploy.Links // nil before connectNetwork
-	copies     *move.Copies  // nil unless beginMove has copied volumes
+	deployment   deploy.Stack  // Goal.Stack.Deployment with the addresses of the new instances
+	links        *deploy.Links // the helper containers that connect the stack's nodes and answer its DNS queries; nil before connectNetwork
+	volumeCopies *move.Copies  // nil unless beginMove has copied volumes
 
 	// Only for a stack with shared storage.
-	shared []deploy.SharedVolume // set by provideSharedStorage
-	marked []plan.SharedFolder   // set by markSharedFolders
+	checkedSharedVolumes []deploy.SharedVolume // set by provideSharedStorage
+	markedSharedFolders  []plan.SharedFolder   // set by markSharedFolders
 
 	// Set by the hooks of the rollout.
-	rehearsal []plan.Request
-	rolloutID string
+	toRehearse []plan.Request // the Apps to start on a copy of the data first; nil if there is no rehearsal
+	rolloutID  string
 }
 
 // Apply creates or updates a stack, an App or an instance.
@@ -195,12 +195,12 @@ func Apply(ctx context.Context, e *rollout.Engine, goal Goal) Report {
 	defer release()
 
 	if goal.mayDuplicateVolumeNames() {
-		e = move.WithVolumeHelper(e, goal.apps())
+		e = move.WithVolumeHelper(e, goal.requests())
 	}
-	o := &operation{Goal: goal, engine: e, backup: goal.backupJob(e)}
+	o := &operation{Goal: goal, engine: e, recoveryJob: goal.newRecoveryJob(e)}
 	o.Err = o.runPhases(ctx, applyPhases)
 
-	o.Work = o.Stack
+	o.Work = o.Stack // restoreBackup may have replaced it
 	return o.Report
 }
 
@@ -237,20 +237,20 @@ func restoreIsolation(ctx context.Context, o *operation) error {
 //
 // An App takes the owner's lock only if it may have temporary objects. A stack and an App can have the same name and thus the same owner lock, and the
 // App should not wait for that stack needlessly.
-func (q Goal) lock(ctx context.Context, e *rollout.Engine) (*rollout.Engine, context.Context, func(), error) {
-	apps := q.apps()
-	if q.Stack != nil {
+func (goal Goal) lock(ctx context.Context, e *rollout.Engine) (*rollout.Engine, context.Context, func(), error) {
+	apps := goal.requests()
+	if goal.Stack != nil {
 		var services []string
 		for _, want := range apps {
 			services = append(services, want.App.Name)
 		}
-		return e.LockStack(ctx, q.owner(), services)
+		return e.LockStack(ctx, goal.owner(), services)
 	}
-	if !q.hasTemporaries() {
+	if !goal.mayHaveTemporaries() {
 		return e.LockGroup(ctx, apps)
 	}
 
-	e, ctx, releaseOwner, err := e.LockOwner(ctx, q.owner())
+	e, ctx, releaseOwner, err := e.LockOwner(ctx, goal.owner())
 	if err != nil {
 		return nil, ctx, nil, err
 	}

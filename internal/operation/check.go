@@ -15,23 +15,24 @@ import (
 // Check returns the errors and warnings that a Terraform plan shows about existing data, backups, drills (test restores of a backup) and rehearsals
 // (test starts of the new version on a copy of the data). apps holds the rollout plan of each App in the goal. Check changes nothing.
 func Check(ctx context.Context, e *rollout.Engine, goal Goal, apps []rollout.Planned) ([]inventory.Problem, error) {
-	inherited, err := checkBuildForData(ctx, e, goal)
+	buildProblems, err := checkBuildForData(ctx, e, goal)
 	if err != nil {
 		return nil, err
 	}
 
-	job := goal.backupJob(e)
+	job := goal.newRecoveryJob(e)
 	problems, err := job.Check(ctx)
-	problems = append(problems, inherited...)
+	problems = append(problems, buildProblems...)
 
-	want := apps[0].Want
+	want := apps[0].Want // the first App stands for the group
 	rehearses := rollout.Rehearses(apps...)
 	enablesRehearsal := want.Rollout.Rehearse && (want.Prior.Config == nil || !want.Prior.Config.Rollout.Rehearse)
 	if err == nil && (rehearses || enablesRehearsal) {
 		var more []inventory.Problem
 		more, err = job.CheckRehearsal(ctx)
 		for _, p := range more {
-			// Such a warning is normally shown only once, but it limits what each rehearsal proves.
+			// A warning that the sandbox differs from the live Apps is normally shown only once. It limits what a rehearsal proves, so show it with each
+			// update that is rehearsed.
 			if rehearses && p.Kind == app.Once {
 				p.Kind = app.Routine
 			}
@@ -58,10 +59,11 @@ func Check(ctx context.Context, e *rollout.Engine, goal Goal, apps []rollout.Pla
 // unprotectedDataWarnings warns about data that the update can change but that restore points don't cover, such as a mounted folder of the server.
 func unprotectedDataWarnings(apps []rollout.Planned) []inventory.Problem {
 	exists := func(a rollout.Planned) bool { return !a.Want.Prior.New }
-	updates := func(a rollout.Planned) bool {
+	// An update can change data if it starts new instances that can write to the data. Plan.Joint means that the group's new instances start together.
+	mayChangeData := func(a rollout.Planned) bool {
 		return !a.Want.LeavesData() && (a.Plan.Has(plan.Replace) || a.Plan.Joint)
 	}
-	if !slices.ContainsFunc(apps, exists) || !slices.ContainsFunc(apps, updates) {
+	if !slices.ContainsFunc(apps, exists) || !slices.ContainsFunc(apps, mayChangeData) {
 		return nil
 	}
 
@@ -75,7 +77,7 @@ func unprotectedDataWarnings(apps []rollout.Planned) []inventory.Problem {
 
 	const title = "Data outside restore points"
 	names := inventory.Joined(slices.Compact(slices.Sorted(slices.Values(outside))))
-	if slices.ContainsFunc(apps, func(a rollout.Planned) bool { return a.Plan.RestorePoint != "" }) {
+	if slices.ContainsFunc(apps, func(a rollout.Planned) bool { return a.Plan.RestorePoint != "" }) { // the apply returns to a restore point
 		return []inventory.Problem{inventory.Warning(title, "the restore point lacks %s. The earlier version starts on the present data there. "+
 			"If it can't use that data, restore the data yourself first", names)}
 	}
@@ -87,10 +89,10 @@ func unprotectedDataWarnings(apps []rollout.Planned) []inventory.Problem {
 func foreignDataWarnings(apps []rollout.Planned) []inventory.Problem {
 	var stores []string
 	for _, a := range apps {
-		stores = append(stores, a.Want.Neighbours.Stores...)
+		stores = append(stores, a.Want.Neighbours.Stores...) // the data of other stacks that the service can write to
 	}
-	updates := func(a rollout.Planned) bool { return a.Plan.Has(plan.Replace) || a.Plan.Joint }
-	if len(stores) == 0 || !slices.ContainsFunc(apps, updates) {
+	startsNewInstances := func(a rollout.Planned) bool { return a.Plan.Has(plan.Replace) || a.Plan.Joint }
+	if len(stores) == 0 || !slices.ContainsFunc(apps, startsNewInstances) {
 		return nil
 	}
 
@@ -114,8 +116,10 @@ func lostWriteWarnings(apps []rollout.Planned) []inventory.Problem {
 		return recreates || a.Want.Stack == plan.StackRecreate
 	}
 	switch {
+	// The apply returns to a restore point.
 	case slices.ContainsFunc(apps, func(a rollout.Planned) bool { return a.Plan.RestorePoint != "" }):
 		return []inventory.Problem{warning("the return also undoes what these clients have written since the restore point: %s")}
+	// An earlier update was interrupted: its journal, the record of its progress, still exists.
 	case slices.ContainsFunc(apps, func(a rollout.Planned) bool { return a.Seen.Journal != nil }):
 		return []inventory.Problem{warning("a rollback of the interrupted update also undoes what these clients have written since: %s")}
 	case !slices.ContainsFunc(apps, mayRestore):
@@ -123,7 +127,7 @@ func lostWriteWarnings(apps []rollout.Planned) []inventory.Problem {
 	}
 
 	found := warning("a rollback also undoes what these clients write during the update: %s")
-	// Unless other stacks use a database of this group, the client is most likely a proxy.
+	// Unless other stacks use a database of this group, the client is most likely a proxy, so the warning is only a routine remark.
 	if !slices.ContainsFunc(apps, func(a rollout.Planned) bool { return a.Want.Neighbours.OfDatabase }) {
 		found.Kind = app.Routine
 	}

@@ -22,35 +22,36 @@ type Removal struct {
 	Network *network.Network  // the stack's network; nil for an App
 	// HasTemporaries is set for an App whose applies may have created temporary objects, such as a sandbox. For a stack, that is always assumed.
 	HasTemporaries bool
-	Successor      *Successor        // nil unless the destroy is part of a replacement
-	Named          map[string]string // the Incus name of each named volume of a stack, keyed by its name in Docker
-	// SharesNetwork and ImageOf are passed on to rollout.Workload.
-	SharesNetwork bool
-	ImageOf       func(*inventory.Instance) string
+	Successor      *Successor                       // the workload that Terraform creates next; nil unless the destroy is part of a replacement
+	Named          map[string]string                // the Incus name of each named volume of a stack, keyed by its name in Docker
+	SharesNetwork  bool                             // a service shares a network with other stacks
+	ImageOf        func(*inventory.Instance) string // returns the name of an instance's image, or "" if it is unknown
 }
 
-func (q Removal) names() (all []string) {
-	for _, a := range q.Apps {
+func (removal Removal) appNames() (all []string) {
+	for _, a := range removal.Apps {
 		all = append(all, a.Name)
 	}
 	return all
 }
 
-func (q Removal) lockOwner(ctx context.Context, e *rollout.Engine) (*rollout.Engine, context.Context, func(), error) {
-	if q.Network != nil {
-		return e.LockStack(ctx, q.Owner, q.names())
+func (removal Removal) isStack() bool { return removal.Network != nil }
+
+// lockOwner takes the lock that covers the workload's temporary objects. For a stack, that lock also covers the services.
+func (removal Removal) lockOwner(ctx context.Context, e *rollout.Engine) (*rollout.Engine, context.Context, func(), error) {
+	if removal.isStack() {
+		return e.LockStack(ctx, removal.Owner, removal.appNames())
 	}
-	return e.LockOwner(ctx, q.Owner)
+	return e.LockOwner(ctx, removal.Owner)
 }
 
 // Destroy deletes the Apps in reverse start order, then the temporary objects, and finally the network of a stack. Volumes with data are kept. If
 // Destroy fails, it can be called again. Errors contain a *rollout.Failure.
 func Destroy(ctx context.Context, e *rollout.Engine, removal Removal) (warnings app.Warnings, err error) {
-	e = new(*e)
+	e = new(*e) // a copy, so that the caller's engine is not changed
 	e.HasHeir = removal.Successor != nil && removal.Successor.GetsData
 
-	isStack := removal.Network != nil
-	if !isStack && !removal.HasTemporaries {
+	if !removal.isStack() && !removal.HasTemporaries { // the lock that Engine.Destroy takes for each App is enough
 		return destroyApps(ctx, e, removal)
 	}
 
@@ -60,8 +61,9 @@ func Destroy(ctx context.Context, e *rollout.Engine, removal Removal) (warnings 
 	}
 	defer release()
 
-	if isStack {
-		// The temporary instances of a killed database upgrade would keep the data from being restored.
+	if removal.isStack() {
+		// Deal with the leftovers of killed applies first: database upgrades, imports and moves between nodes. The temporary instances of an upgrade
+		// would keep the data from being restored.
 		if err := e.Sweeper(nil).SweepInstances(ctx, removal.Owner); err != nil {
 			return nil, failureBeforeChange(removal.Owner, "delete it", err)
 		}
@@ -91,21 +93,21 @@ func Destroy(ctx context.Context, e *rollout.Engine, removal Removal) (warnings 
 }
 
 // destroyApps deletes the instances of the Apps. First it saves what a later creation on the same data needs: the images, the volume names and the
-// history of builds.
-func destroyApps(ctx context.Context, e *rollout.Engine, q Removal) (warnings app.Warnings, err error) {
-	w := q.workload(ctx, e)
-	warnings, err = keepImages(ctx, e, w, q.Successor)
+// record of which image builds have run on the data.
+func destroyApps(ctx context.Context, e *rollout.Engine, removal Removal) (warnings app.Warnings, err error) {
+	w := removal.readWorkload(ctx, e)
+	warnings, err = keepImages(ctx, e, w, removal.Successor)
 	if err != nil {
 		return nil, err
 	}
-	if e.HasHeir && w.IsStack {
-		if err := deploy.RecordNames(ctx, e, w, q.Named); err != nil {
-			return nil, failureBeforeChange(q.Owner, "prepare its replacement", err)
+	if e.HasHeir && w.IsStack { // the successor takes over the volumes
+		if err := deploy.RecordNames(ctx, e, w, removal.Named); err != nil {
+			return nil, failureBeforeChange(removal.Owner, "prepare its replacement", err)
 		}
 	}
 
 	warnings = append(warnings, recordBeforeDestroy(ctx, e, w)...)
-	for _, a := range slices.Backward(q.Apps) {
+	for _, a := range slices.Backward(removal.Apps) {
 		result, err := e.Destroy(ctx, a.Name, a)
 		warnings = append(warnings, result.Warnings...)
 		if err != nil {
@@ -117,28 +119,28 @@ func destroyApps(ctx context.Context, e *rollout.Engine, q Removal) (warnings ap
 
 // cleanUpAfterDestroy deletes temporary objects, downloaded backups and the network of a stack. It returns warnings about the stack's volumes and
 // folders, which are kept.
-func cleanUpAfterDestroy(ctx context.Context, e *rollout.Engine, q Removal) (app.Warnings, error) {
+func cleanUpAfterDestroy(ctx context.Context, e *rollout.Engine, removal Removal) (app.Warnings, error) {
 	var pools []string
-	for _, a := range q.Apps {
+	for _, a := range removal.Apps {
 		pools = append(pools, a.MountedPools()...)
 	}
-	if err := e.Sweeper(pools).Sweep(ctx, q.Owner); err != nil {
+	if err := e.Sweeper(pools).Sweep(ctx, removal.Owner); err != nil {
 		return nil, err
 	}
-	if err := recovery.DeleteDownloads(ctx, e, q.Owner); err != nil || q.Network == nil {
+	if err := recovery.DeleteDownloads(ctx, e, removal.Owner); err != nil || !removal.isStack() {
 		return nil, err
 	}
 
 	// Now that the instances are gone, clean up the volume copies that an interrupted move between nodes was still using.
-	aside, err := move.EndForDestroy(ctx, e, q.Owner, q.Apps)
+	moveWarnings, err := move.EndForDestroy(ctx, e, removal.Owner, removal.Apps)
 	if err != nil {
-		return aside, err
+		return moveWarnings, err
 	}
-	kept, err := deploy.Disconnect(ctx, e, *q.Network, pools)
+	keptVolumeWarnings, err := deploy.Disconnect(ctx, e, *removal.Network, pools)
 	if e.HasHeir { // the successor takes over the data, so there is no need to warn that it is left behind
-		return aside, err
+		return moveWarnings, err
 	}
-	return slices.Concat(aside, kept, keptFolderWarnings(ctx, e, q.Owner)), err
+	return slices.Concat(moveWarnings, keptVolumeWarnings, keptFolderWarnings(ctx, e, removal.Owner)), err
 }
 
 // keptFolderWarnings returns a warning for each folder in shared storage that outlives the stack.

@@ -13,10 +13,13 @@ import (
 
 // This file implements `running = false`, which stops ("halts") a workload or single services of a stack, and keeps them stopped.
 
-// Halt stops all Apps of a workload in reverse start order, as Destroy would delete them. It then stores the backup policy on the stopped instances,
-// because no rollout will do so. If Halt fails, it can be called again. Errors contain a *rollout.Failure.
+// Halt stops all Apps of a workload in reverse start order. removal describes the workload as it does for Destroy, but no App is deleted.
+//
+// Halt then stores the backup policy on the stopped instances, where the backup agents read it. Normally a rollout does that, but a stopped workload
+// has none. If Halt fails, it can be called again. Errors contain a *rollout.Failure.
 func Halt(ctx context.Context, e *rollout.Engine, removal Removal, policy recovery.Policy) (warnings app.Warnings, err error) {
-	if removal.Network != nil || removal.HasTemporaries {
+	// Delete the temporary objects, such as a sandbox, that a killed apply may have left.
+	if removal.isStack() || removal.HasTemporaries {
 		var release func()
 		e, ctx, release, err = removal.lockOwner(ctx, e)
 		if err != nil {
@@ -52,7 +55,7 @@ func Halt(ctx context.Context, e *rollout.Engine, removal Removal, policy recove
 
 // haltServices stops the services with running = false before the rollout, so that the rollout doesn't have to stop them.
 func haltServices(ctx context.Context, o *operation) error {
-	for _, want := range slices.Backward(o.apps()) {
+	for _, want := range slices.Backward(o.requests()) {
 		if !want.Stopped {
 			continue
 		}
@@ -74,6 +77,7 @@ func haltAgain(ctx context.Context, o *operation) error {
 	defer stop()
 
 	for _, result := range slices.Backward(o.Results) {
+		// An instance that is stopped but not marked as halted could start again at the next reboot.
 		mayRun := slices.ContainsFunc(result.App.Instances(), func(i *inventory.Instance) bool { return i.Running() || !i.Halted })
 		if !mayRun || !slices.Contains(o.Stack.Deployment.Stopped, result.App.Name) {
 			continue

@@ -17,11 +17,14 @@ import (
 // This file reads and writes the history of a workload's data: the record of which image builds have run on it. Volumes outlive their instances, so a
 // later creation uses the history to choose a build that can open the data.
 
+// mayOmitServices is the argument of Engine.RecordBuilds that keeps it from marking the services that don't run as removed.
+const mayOmitServices = false
+
 // recordInterruptedBuilds records the builds that an interrupted creation has run on the data. It must precede the rollout, which may delete the
-// candidates of that creation and then fail.
+// candidates (the new, not yet promoted instances) of that creation and then fail.
 func recordInterruptedBuilds(ctx context.Context, o *operation) error {
 	var names []string
-	for _, want := range o.apps() {
+	for _, want := range o.requests() {
 		if want.Prior.New {
 			names = append(names, want.App.Name)
 		}
@@ -37,12 +40,12 @@ func recordInterruptedBuilds(ctx context.Context, o *operation) error {
 		}
 
 		w := o.workload(nil)
-		// Keep the Apps that have instances, but no promoted one.
+		// Keep the Apps that have instances, but no promoted one. First returns nil for those.
 		w.Apps = slices.DeleteFunc(apps, func(a inventory.App) bool { return a.Empty() || a.First() != nil })
 		if len(w.Apps) == 0 {
 			return nil
 		}
-		return o.engine.RecordBuilds(ctx, w, false)
+		return o.engine.RecordBuilds(ctx, w, mayOmitServices)
 	})
 	return failureBeforeChange(o.owner(), "record which version has run on its data", err)
 }
@@ -75,21 +78,23 @@ func observeAll(ctx context.Context, e *rollout.Engine, names []string) (all []i
 // own history. For a stack it only reports warnings: a stack has chosen its builds earlier, because they determine its volumes.
 func chooseBuildForData(ctx context.Context, o *operation) error {
 	if o.Stack != nil {
-		o.Warnings.Add(o.Stack.Held...)
+		o.Warnings.Add(o.Stack.Held...) // about images that keep their build although their tag has a newer one
 		return nil
 	}
-	warnings, err := follow.Inherit(ctx, o.engine, o.App, false)
+	const awaitsBackup = false // the backup, if any, is restored by now
+	warnings, err := follow.Inherit(ctx, o.engine, o.App, awaitsBackup)
 	o.Warnings.Add(warnings...)
 	return failureBeforeChange(o.owner(), "start on its existing data", err)
 }
 
 // checkBuildForData returns the problems that chooseBuildForData would report, for use in a plan. It doesn't modify the goal.
-func checkBuildForData(ctx context.Context, e *rollout.Engine, q Goal) (all []inventory.Problem, err error) {
-	if q.Stack != nil {
+func checkBuildForData(ctx context.Context, e *rollout.Engine, goal Goal) (all []inventory.Problem, err error) {
+	if goal.Stack != nil {
 		return nil, nil
 	}
 
-	warnings, err := follow.Inherit(ctx, e, new(*q.App), q.Backup.Restores())
+	request := *goal.App // a copy, because Inherit writes the chosen build into it
+	warnings, err := follow.Inherit(ctx, e, &request, goal.Backup.Restores())
 	if errors.Is(err, inventory.ErrRefused) {
 		return []inventory.Problem{{Err: err}}, nil
 	}
@@ -109,11 +114,11 @@ func recordBuilds(ctx context.Context, o *operation) error {
 
 	images := map[string]string{}
 	w := o.workload(images)
-	w.Folders = o.marked
+	w.Folders = o.markedSharedFolders // the history also lists the stack's folders in shared storage
 	for n, result := range o.Results {
 		w.Apps = append(w.Apps, result.App)
-		if o.Committed {
-			images[result.App.Name] = o.apps()[n].App.Image
+		if o.Committed { // only then do the instances run the configured images
+			images[result.App.Name] = o.requests()[n].App.Image
 		}
 	}
 
@@ -124,17 +129,17 @@ func recordBuilds(ctx context.Context, o *operation) error {
 	return nil
 }
 
-// workload reads the current state of the workload's Apps from the server.
-func (q Removal) workload(ctx context.Context, e *rollout.Engine) rollout.Workload {
-	apps, _ := observeAll(ctx, e, q.names()) // if an App can't be read, destroying it fails with the same error
+// readWorkload reads the current state of the workload's Apps from the server.
+func (removal Removal) readWorkload(ctx context.Context, e *rollout.Engine) rollout.Workload {
+	apps, _ := observeAll(ctx, e, removal.appNames()) // if an App can't be read, destroying it fails with the same error
 
-	return rollout.Workload{Name: q.Owner, IsStack: q.Network != nil, Apps: apps, SharesNetwork: q.SharesNetwork, ImageOf: q.ImageOf}
+	return rollout.Workload{Name: removal.Owner, IsStack: removal.isStack(), Apps: apps, SharesNetwork: removal.SharesNetwork, ImageOf: removal.ImageOf}
 }
 
 // recordBeforeDestroy adds the current builds to the history. The history may lack them if an earlier release of the provider created the data, or if an
 // apply was killed.
 func recordBeforeDestroy(ctx context.Context, e *rollout.Engine, w rollout.Workload) app.Warnings {
-	if err := retry.WhileTemporary(ctx, e.Clock, func() error { return e.RecordBuilds(ctx, w, false) }); err != nil {
+	if err := retry.WhileTemporary(ctx, e.Clock, func() error { return e.RecordBuilds(ctx, w, mayOmitServices) }); err != nil {
 		return app.Warnings{historyWarning(err)}
 	}
 	return nil

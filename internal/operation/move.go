@@ -48,15 +48,17 @@ func giveUpMove(ctx context.Context, o *operation) error {
 // if the main rollout is itself a rolling update.
 func moveReplicas(ctx context.Context, o *operation) error {
 	kind := o.Stack.Strategy().Kind
+	// A service is marked as StartsFirst if it gets a rolling update. Outside a rolling update of the whole stack, that means that it only moves.
 	movers := slices.DeleteFunc(slices.Clone(o.deployment.Services), func(want plan.Request) bool { return !want.StartsFirst() })
 	if kind == plan.StackRolling || len(movers) == 0 {
 		return nil
 	}
 
 	e := *o.engine
-	e.Names = o.links
+	e.Names = o.links // the links (helper containers on each node) answer the DNS queries for the replicas
 	results, err := e.Roll(ctx, movers, rollout.Hooks{})
 	o.addRolloutWarnings(results)
+	// Unless the move was rolled back, the main rollout starts from the new nodes of these services.
 	if err == nil || !errors.Is(err, rollout.ErrRolledBack) {
 		o.deployment = o.deployment.AfterMove(kind)
 	}
@@ -72,7 +74,7 @@ func endEarlierMove(ctx context.Context, o *operation) error {
 
 // beginMove makes the first copy of the volumes on the new node, while the stack still runs.
 func beginMove(ctx context.Context, o *operation) (err error) {
-	o.copies, err = o.Stack.Move.Begin(ctx, o.engine)
+	o.volumeCopies, err = o.Stack.Move.Begin(ctx, o.engine)
 	if err == nil {
 		return nil
 	}
@@ -84,12 +86,12 @@ func beginMove(ctx context.Context, o *operation) (err error) {
 
 // completeMove brings the copies on the new node up to date after the stack has stopped.
 func completeMove(ctx context.Context, o *operation) error {
-	if o.copies == nil {
+	if o.volumeCopies == nil {
 		return nil
 	}
 
-	err := o.copies.Complete(ctx, o.rolloutID)
-	o.Warnings.Add(o.copies.Warnings...)
+	err := o.volumeCopies.Complete(ctx, o.rolloutID)
+	o.Warnings.Add(o.volumeCopies.Warnings...)
 	return rollout.FailedTo("move its data", err)
 }
 

@@ -24,27 +24,28 @@ func recordOutcome(ctx context.Context, o *operation) error {
 	defer stop()
 
 	for n, result := range o.Results {
-		last := lastUpdateOf(o.apps()[n], result, o.Report)
+		last := lastUpdateOf(o.requests()[n], result, o.Report)
 		i := result.App.First()
 		if last == (app.LastUpdate{}) || i == nil || i.Unreachable() {
 			continue
 		}
 
 		last.Time = o.engine.Clock.Now().UTC()
-		last.Doubt = mask.Of(ctx).Message(last.Doubt)
+		last.Doubt = mask.Of(ctx).Message(last.Doubt) // hide secrets
 		_ = o.engine.Instances().Tag(ctx, i.Name, i.Description, map[string]string{app.KeyLastUpdate: last.String()})
 	}
 	return nil
 }
 
 // lastUpdateOf returns what is worth recording about an App's update: a build that failed and was rolled back, a build that the user left by returning
-// to a restore point, or doubts of the page check about a promoted build. It returns the zero value if there is nothing to record.
+// to a restore point, or doubts about a promoted build. Doubts come from the page check, which compares the App's web pages before and after the
+// update. It returns the zero value if there is nothing to record.
 func lastUpdateOf(want plan.Request, result rollout.Result, report Report) (last app.LastUpdate) {
 	if !result.Plan.Has(plan.Replace) {
 		return last
 	}
 
-	if !report.Committed {
+	if !report.Committed { // the update has failed
 		if errors.Is(report.Err, rollout.ErrRolledBack) || errors.Is(report.Err, rollout.ErrRehearsal) {
 			last.Image, last.Digest = want.App.Image, want.Expected.Digest
 		}
@@ -56,6 +57,7 @@ func lastUpdateOf(want plan.Request, result rollout.Result, report Report) (last
 	if returnedToOtherBuild {
 		last.Digest = before.Tags.Digest
 	}
-	last.Doubt = strings.Join(verdict.Texts(slices.Concat(result.Visits.Doubts, result.Visits.Unjudged)), ", and ")
+	pageCheck := result.Visits
+	last.Doubt = strings.Join(verdict.Texts(slices.Concat(pageCheck.Doubts, pageCheck.Unjudged)), ", and ")
 	return last
 }

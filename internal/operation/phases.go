@@ -19,7 +19,7 @@ import (
 
 // sweepTemporaries deletes the temporary objects, such as sandboxes and helper containers, that a killed apply has left behind.
 func sweepTemporaries(ctx context.Context, o *operation) error {
-	if !o.hasTemporaries() {
+	if !o.mayHaveTemporaries() {
 		return nil
 	}
 
@@ -38,30 +38,30 @@ func sweepTemporaries(ctx context.Context, o *operation) error {
 // provideSharedStorage checks the stack's existing folders in shared storage, and creates the missing ones.
 func provideSharedStorage(ctx context.Context, o *operation) error {
 	checked, warnings, err := o.Stack.Deployment.ProvideShared(ctx, o.engine)
-	o.shared = checked
+	o.checkedSharedVolumes = checked
 	o.Warnings.Add(warnings...)
 	return failureBeforeChange(o.owner(), "use its shared storage", err)
 }
 
 // restoreBackup restores the backup that the configuration asks for, if any, and adjusts the goal to the restored data.
 func restoreBackup(ctx context.Context, o *operation) error {
-	warnings, err := o.backup.RestoreData(ctx)
+	warnings, err := o.recoveryJob.RestoreData(ctx)
 	o.Warnings.Add(warnings...)
 	if err != nil {
 		return err
 	}
 
 	if o.Stack == nil {
-		*o.App = o.backup.WithBuild(*o.App)
+		*o.App = o.recoveryJob.WithBuild(*o.App)
 		return nil
 	}
 
 	// If the stack expected a backup, recompute its work even if nothing was restored: volumes that got no backup still need their imports.
-	if !o.backup.Restored() && !o.Stack.AwaitsBackup() {
+	if !o.recoveryJob.Restored() && !o.Stack.AwaitsBackup() {
 		return nil
 	}
 
-	restored, err := o.Stack.OnRestoredData(ctx, o.engine, o.backup.WithBuild)
+	restored, err := o.Stack.OnRestoredData(ctx, o.engine, o.recoveryJob.WithBuild)
 	if err != nil {
 		return &rollout.Failure{Kind: err, App: o.owner(), Doing: "start on the restored data", Cause: err, Now: []string{"The restored volumes are kept."}}
 	}
@@ -69,7 +69,8 @@ func restoreBackup(ctx context.Context, o *operation) error {
 	return nil
 }
 
-// connectNetwork prepares the stack's network for the current and the new instances, and assigns addresses to the new ones.
+// connectNetwork prepares the stack's network for the current and the new instances, and assigns addresses to the new ones. That includes the links:
+// helper containers that connect the stack's nodes and answer its DNS queries.
 func connectNetwork(ctx context.Context, o *operation) (err error) {
 	strategy := o.Stack.Strategy()
 	o.engine.Instances().Log(ctx, fmt.Sprintf("the strategy is %s, because %s", strategy.Kind, strategy.Reason), nil)
@@ -81,7 +82,8 @@ func connectNetwork(ctx context.Context, o *operation) (err error) {
 
 // connectToUsedStacks makes the stacks whose services an App uses reachable from all nodes.
 func connectToUsedStacks(ctx context.Context, o *operation) error {
-	if o.App == nil || len(o.App.App.Named()) == 0 {
+	hasUpstreams := o.App != nil && len(o.App.App.Named()) > 0
+	if !hasUpstreams {
 		return nil
 	}
 	return failureBeforeChange(o.owner(), "connect its node to the stack that it uses", deploy.Reach(ctx, o.engine, *o.App))
@@ -111,15 +113,15 @@ func importData(ctx context.Context, o *operation) error {
 // rollOut creates, updates or replaces the instances, and runs the phases that belong inside the rollout.
 func rollOut(ctx context.Context, o *operation) (err error) {
 	e := *o.engine
-	wants := o.apps()
+	wants := o.requests()
 	if o.Stack != nil {
-		e.Names = o.links
-		wants = o.deployment.Services
+		e.Names = o.links             // the links answer the DNS queries for the replicas
+		wants = o.deployment.Services // unlike o.requests(), these have the addresses that connectNetwork has assigned
 	}
 
 	o.Results, err = e.Roll(ctx, wants, rollout.Hooks{
 		Prepared: func(ctx context.Context, rehearsal []plan.Request) error {
-			o.rehearsal = rehearsal
+			o.toRehearse = rehearsal
 			return o.runPhases(ctx, whenPrepared)
 		},
 		Stopped: func(ctx context.Context) error { return o.runPhases(ctx, whenStopped) },
@@ -146,15 +148,15 @@ func (o *operation) addRolloutWarnings(results []rollout.Result) {
 
 // rehearse starts the new version in a sandbox, on a copy of the data, if the rollout asks for that. Database upgrades run on the copy first.
 func rehearse(ctx context.Context, o *operation) error {
-	if o.rehearsal == nil {
+	if o.toRehearse == nil {
 		return nil
 	}
 
-	s := o.sandbox(o.engine, o.rehearsal)
+	s := o.newSandbox(o.engine, o.toRehearse)
 	if o.Stack != nil {
-		s.Convert = func(ctx context.Context, holder string) error {
+		s.Convert = func(ctx context.Context, ownerOfCopies string) error {
 			for _, u := range o.Stack.Upgrades() {
-				if _, err := u.Run(ctx, o.engine, o.rehearsal, holder); err != nil {
+				if _, err := u.Run(ctx, o.engine, o.toRehearse, ownerOfCopies); err != nil {
 					return fmt.Errorf("could not %s in %s: %w", u, u.App, err)
 				}
 			}
@@ -174,6 +176,7 @@ func importWhileStopped(ctx context.Context, o *operation) error {
 	return rollout.FailedTo("import its data", err)
 }
 
+// upgradeDatabases converts the data of each database that gets a new major version.
 func upgradeDatabases(ctx context.Context, o *operation) error {
 	for _, u := range o.Stack.Upgrades() {
 		warnings, err := u.Run(ctx, o.engine, o.deployment.Services, o.owner())
@@ -209,14 +212,15 @@ func markSharedFolders(ctx context.Context, o *operation) (err error) {
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 
-	o.marked, err = o.deployment.MarkShared(ctx, o.engine, o.shared)
+	o.markedSharedFolders, err = o.deployment.MarkShared(ctx, o.engine, o.checkedSharedVolumes)
 	if err != nil {
 		o.Warnings.Addf("Shared folder has no mark", "%s. Until an apply has marked it, none notices if it has other data.", err)
 	}
 	return nil
 }
 
-// clearHaltedBackup removes the backup policy that Halt stored on the instances, now that the rollout has given them the regular one.
+// clearHaltedBackup removes the separate backup policy that the instances had while running = false kept them stopped. The rollout has now given them
+// the regular policy.
 func clearHaltedBackup(ctx context.Context, o *operation) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
@@ -229,14 +233,15 @@ func clearHaltedBackup(ctx context.Context, o *operation) error {
 	return nil
 }
 
+// finishRestore marks the restore of a backup as complete, and deletes the downloaded backups.
 func finishRestore(ctx context.Context, o *operation) error {
-	o.Warnings.Add(o.backup.Finish(ctx)...)
+	o.Warnings.Add(o.recoveryJob.Finish(ctx)...)
 	return nil
 }
 
 // drill tests the latest backup by restoring it into a sandbox, if such a test is due.
 func drill(ctx context.Context, o *operation) error {
-	warnings, err := o.backup.Drill(ctx)
+	warnings, err := o.recoveryJob.Drill(ctx)
 	o.Warnings.Add(warnings...)
 	return err
 }

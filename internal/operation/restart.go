@@ -32,6 +32,7 @@ func RestartServices(ctx context.Context, e *rollout.Engine, stack network.Netwo
 	for _, want := range wants {
 		names = append(names, want.App.Name)
 	}
+	// Only now are the names of the services known, to which the stack's lock must extend.
 	e, ctx, releaseServices, err := e.LockStack(ctx, stack.Owner, names)
 	if err != nil {
 		return result, err
@@ -40,7 +41,7 @@ func RestartServices(ctx context.Context, e *rollout.Engine, stack network.Netwo
 
 	// In a service with rolling updates, a replica is taken out of the service's DNS name while it restarts. The stack's links (helper containers on
 	// each node) answer for that name.
-	if slices.ContainsFunc(wants, plan.Request.StartsFirst) {
+	if hasRollingService := slices.ContainsFunc(wants, plan.Request.StartsFirst); hasRollingService {
 		links := &deploy.Links{Engine: e, Network: stack}
 		if err := links.Load(ctx); err != nil {
 			return result, failureBeforeChange(stack.Owner, "read its links", err)

@@ -51,7 +51,7 @@ func keepImages(ctx context.Context, e *rollout.Engine, w rollout.Workload, next
 				Advice: "Check the name of the image, and apply again when its registry answers.",
 			}
 		}
-		if next.GetsData {
+		if next.GetsData { // no data is left behind, and the running images are already kept for the successor
 			return nil, nil
 		}
 	}
@@ -90,7 +90,7 @@ func keepImagesForData(ctx context.Context, e *rollout.Engine, w rollout.Workloa
 
 // useKeptImages lets a creation use the images that an earlier destroy has kept, so that it needs no registry.
 func useKeptImages(ctx context.Context, o *operation) (err error) {
-	if !slices.ContainsFunc(o.apps(), func(want plan.Request) bool { return want.Prior.New }) {
+	if !slices.ContainsFunc(o.requests(), func(want plan.Request) bool { return want.Prior.New }) {
 		return nil
 	}
 
@@ -98,11 +98,11 @@ func useKeptImages(ctx context.Context, o *operation) (err error) {
 		o.engine, err = o.engine.WithKeptImages(ctx, o.workload(nil))
 		return err
 	})
-	o.backup.Engine = o.engine
+	o.recoveryJob.Engine = o.engine
 	return failureBeforeChange(o.owner(), "find its images", err)
 }
 
-// releaseImages stops protecting the kept images, now that the workload exists again.
+// releaseImages deletes the aliases that have protected the kept images, now that the workload exists again.
 func releaseImages(ctx context.Context, o *operation) error {
 	if err := o.engine.ReleaseImages(ctx, o.workload(nil)); err != nil {
 		o.Warnings.Addf("Cleanup incomplete", "could not delete the aliases that have kept its images: %s.", err)
@@ -110,8 +110,8 @@ func releaseImages(ctx context.Context, o *operation) error {
 	return nil
 }
 
-// Rename gives a workload that is about to be created the data that it had under its previous name. It reports whether there was any such data. Errors
-// contain a *rollout.Failure.
+// Rename gives a workload that is about to be created the data that it had under its previous name. It holds the locks of both names, and reports
+// whether there was any such data. Errors contain a *rollout.Failure.
 func Rename(ctx context.Context, e *rollout.Engine, r rollout.Renaming) (renamed bool, err error) {
 	for _, name := range slices.Sorted(slices.Values([]string{r.From, r.To})) {
 		var release func()
@@ -124,7 +124,7 @@ func Rename(ctx context.Context, e *rollout.Engine, r rollout.Renaming) (renamed
 
 	renamed, err = e.Rename(ctx, r)
 	doing := "take over the data of " + r.From
-	if err == nil || !renamed {
+	if failedHalfway := err != nil && renamed; !failedHalfway {
 		return renamed, failureBeforeChange(r.To, doing, err)
 	}
 	return false, &rollout.Failure{
