@@ -22,6 +22,7 @@ const (
 	mayBeCutOff    = "Its instances keep running, but may not reach other nodes until an apply succeeds."
 )
 
+// failure wraps cause in a *rollout.Failure. action completes the sentence "Could not ...", and now describes the resulting state.
 func (n Network) failure(action string, cause error, now string) error {
 	return &rollout.Failure{Kind: cause, App: n.Want.Name, Doing: action, Cause: cause, Now: []string{now}}
 }
@@ -60,9 +61,9 @@ func (n Network) Apply(ctx context.Context) (subnet addresses.Subnet, err error)
 			return nil
 		case n.changesSubnet(state):
 			return n.failure(action, cause, "No instance uses the network, which may be incomplete or gone. The next apply sets it up again.")
-		case state.bridge != nil:
+		case state.bridge != nil: // the network existed before this apply
 			return n.failure(action, cause, mayBeCutOff)
-		case n.undoCreation(ctx) != nil:
+		case n.undoCreation(ctx) != nil: // the network is new, and deleting its parts has failed too
 			return n.failure(action, cause, "Parts of it are left. The next apply continues with them.")
 		}
 		return n.failure(action, cause, "The network was not created.")
@@ -70,6 +71,7 @@ func (n Network) Apply(ctx context.Context) (subnet addresses.Subnet, err error)
 	return subnet, err
 }
 
+// undoCreation deletes what a failed creation has left, even if ctx is canceled.
 func (n Network) undoCreation(ctx context.Context) error {
 	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout)
 	defer stop()
@@ -144,17 +146,18 @@ func (n Network) reconcileBridge(ctx context.Context) error {
 		return err
 	}
 	allocations := addresses.Allocations{Network: n.Want.Name, Project: n.Want.Project, Subnet: state.bridge.Subnet}
-	return allocations.Reconcile(allocations.Observe(state.project.Instances), nil).Write(ctx, server)
+	inUse := allocations.Observe(state.project.Instances)
+	return allocations.Reconcile(inUse, nil).Write(ctx, server) // nil: an empty table has no unused addresses to release
 }
 
 // reconcileLinks creates or replaces the links as needed, and waits until they can reach each other.
 func (n Network) reconcileLinks(ctx context.Context, state serverState) error {
-	set := n.links(state)
-	if shouldDeferLinkUpdate(set) {
+	set := n.linkSet(state)
+	if shouldDeferLinkUpdate(set) { // the links work, and an offline node would not learn the key of a new link
 		return nil
 	}
 
-	// A new link takes its root disk from the Apps beside it. A network has no Apps of its own, so pass one with the default profile.
+	// Provide puts the root disk of a new link into the storage pool of its owner's Apps. A network has no Apps, so pass one with the default profile.
 	defaults := plan.DesiredState{App: renderer.App{AppSpec: renderer.AppSpec{Profiles: []string{"default"}}}, Replicas: app.Replicas{Count: 1}}
 	if err := set.Provide(ctx, []plan.Request{{DesiredState: defaults}}); err != nil {
 		return err
@@ -195,7 +198,7 @@ func (n Network) delete(ctx context.Context, state serverState) error {
 }
 
 // DeleteLinks takes the place of Destroy when Terraform replaces the resource. The new resource adopts the bridge with its instances, and creates links
-// with new keys.
+// with new encryption keys.
 func (n Network) DeleteLinks(ctx context.Context) error {
 	const action = "replace its links"
 	return n.withLock(ctx, action, func(ctx context.Context, n Network, state serverState) error {

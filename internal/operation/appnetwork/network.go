@@ -57,10 +57,10 @@ func (n Network) read(ctx context.Context) (state serverState, err error) {
 	return state, err
 }
 
-// links returns the set of links that the network needs: one for each node in the bridge's tunnel. A standalone server needs no link.
-func (n Network) links(state serverState) links.Set {
-	placements := slices.DeleteFunc(links.PlacementsOf(state.bridge.Addressed, state.nodes, state.project), func(s *links.Placement) bool {
-		_, inTunnel := state.bridge.Addressed.Link.Nodes[s.Node.Name]
+// linkSet returns the set of links that the network needs: one for each node in the bridge's tunnel. A standalone server needs no link.
+func (n Network) linkSet(state serverState) links.Set {
+	placements := slices.DeleteFunc(links.PlacementsOf(state.bridge.Addressed, state.nodes, state.project), func(p *links.Placement) bool {
+		_, inTunnel := state.bridge.Addressed.Link.Nodes[p.Node.Name]
 		return !inTunnel
 	})
 	content := func(network.Addressed) link.Config { return link.Config{Addresses: state.bridge.Subnet.Pool()} }
@@ -70,11 +70,13 @@ func (n Network) links(state serverState) links.Set {
 // shouldDeferLinkUpdate reports whether the links are left unchanged until an offline node returns, because that node would not learn the key of a new
 // link. The update is deferred only if every link on the online nodes runs with the right settings.
 func shouldDeferLinkUpdate(set links.Set) bool {
-	return len(set.Away) > 0 && !slices.ContainsFunc(set.Sites, func(s *links.Placement) bool { return !s.Fits() })
+	offlineLinks, onlineLinks := set.Away, set.Sites
+	return len(offlineLinks) > 0 && !slices.ContainsFunc(onlineLinks, func(p *links.Placement) bool { return !p.Fits() })
 }
 
 // users returns the names of the instances and profiles that use the bridge, except for the network's own links.
 func (s serverState) users() (names []string) {
+	linkPrefix := app.LinkName(s.bridge.Name, "") + "-" // the name of a link without the name of its node
 	for _, text := range s.bridge.UsedBy {
 		at, err := url.Parse(text)
 		if err != nil {
@@ -83,7 +85,7 @@ func (s serverState) users() (names []string) {
 		switch name := path.Base(at.Path); {
 		case strings.Contains(at.Path, "/profiles/"):
 			names = append(names, "profile "+name)
-		case !strings.HasPrefix(name, app.LinkName(s.bridge.Name, "")+"-"):
+		case !strings.HasPrefix(name, linkPrefix):
 			names = append(names, name)
 		}
 	}
@@ -98,9 +100,10 @@ func (n Network) Read(ctx context.Context) (*Found, error) {
 	}
 	found := &Found{ForApps: state.bridge.ForApps}
 
-	set := n.links(state)
-	found.Drifted = !set.Match() && !shouldDeferLinkUpdate(set)
-	lost, warnings := n.Engine.LostRules(ctx, state.project, n.owner())
+	set := n.linkSet(state)
+	linksAreOutdated := !set.Match()
+	found.Drifted = linksAreOutdated && !shouldDeferLinkUpdate(set)
+	lostFirewallRules, warnings := n.Engine.LostRules(ctx, state.project, n.owner())
 	found.Warnings = warnings
 	if len(state.nodes.Offline()) > 0 { // only links can be repaired while a node is offline
 		return found, nil
@@ -111,7 +114,7 @@ func (n Network) Read(ctx context.Context) (*Found, error) {
 		return nil, err
 	}
 	changes, err := found.Changes(ctx, n.Engine.Incus, state.nodes, *state.bridge)
-	found.Drifted = found.Drifted || len(lost) > 0 || len(changes) > 0 || !allocationsMatch(allocations, *state.bridge)
+	found.Drifted = found.Drifted || len(lostFirewallRules) > 0 || len(changes) > 0 || !allocationsMatch(allocations, *state.bridge)
 	return found, err
 }
 
@@ -145,8 +148,9 @@ func (n Network) Check(ctx context.Context) (app.Warnings, error) {
 			"both would change and destroy it: remove this resource, and write network = %q in the Apps.", n.Want.Name)
 	}
 
-	set := n.links(state)
-	replacesLinks := state.bridge.Plain != n.Want.Plain || (set.HasOtherBuild() && !shouldDeferLinkUpdate(set))
+	set := n.linkSet(state)
+	changesEncryption := state.bridge.Plain != n.Want.Plain
+	replacesLinks := changesEncryption || (set.HasOtherBuild() && !shouldDeferLinkUpdate(set)) // another build of the program that runs in a link
 	if replacesLinks && len(set.Sites) > 1 && len(state.users()) > 0 {
 		warnings.Addf("Traffic between nodes pauses", "the apply replaces its links. For some seconds, no App reaches another node.")
 	}
@@ -155,14 +159,14 @@ func (n Network) Check(ctx context.Context) (app.Warnings, error) {
 
 // validate returns an error if the change is not possible in the current state of the server.
 func (n Network) validate(ctx context.Context, state serverState) error {
-	adoptsWithOtherEncryption := n.IsNew && state.bridge != nil && state.bridge.Plain != n.Want.Plain
-	if adoptsWithOtherEncryption && len(state.users()) > 0 {
+	changesEncryption := state.bridge != nil && state.bridge.Plain != n.Want.Plain
+	if n.IsNew && changesEncryption && len(state.users()) > 0 {
 		return inventory.Refusal("it exists with encrypted = %t, and these use it: %s. Another state may manage it, so a creation doesn't change that. "+
 			"If it is yours, keep or import the resource, and change encrypted in an update", !state.bridge.Plain, inventory.Joined(state.users())).Err
 	}
 
 	createsBridge := state.bridge == nil || n.changesSubnet(state)
-	if err := state.checkAllNodesOnline(); err != nil && (createsBridge || state.bridge.Plain != n.Want.Plain) {
+	if err := state.checkAllNodesOnline(); err != nil && (createsBridge || changesEncryption) {
 		return err
 	}
 	if !createsBridge {
