@@ -48,7 +48,7 @@ func (s *Settings) applyRemote() error {
 
 	if path, isSocket := strings.CutPrefix(addresses[0], "unix:"); isSocket {
 		socket := cliSocket(strings.TrimPrefix(path, "//"))
-		if remote.Project != "default" {
+		if remote.Project != "default" { // "default" doesn't override the project of a socket that is restricted to one
 			socket.project = cmp.Or(remote.Project, socket.project)
 		}
 		s.applySocket(socket)
@@ -56,7 +56,7 @@ func (s *Settings) applyRemote() error {
 	}
 
 	s.Address = addresses[0]
-	s.fallbacks = slices.DeleteFunc(addresses[1:], func(a string) bool { return !strings.HasPrefix(a, "https:") })
+	s.fallbackAddresses = slices.DeleteFunc(addresses[1:], func(a string) bool { return !strings.HasPrefix(a, "https:") })
 	s.Project = cmp.Or(s.Project, remote.Project)
 	return s.applyCredentials(remote)
 }
@@ -80,7 +80,7 @@ func (s *Settings) applyCredentials(r cliRemote) error {
 	if pathIfExists(client+".crt") == "" || pathIfExists(client+".key") == "" {
 		client = filepath.Join(r.clientDir, "client")
 	}
-	s.authority = pathIfExists(client + ".ca")
+	s.caFile = pathIfExists(client + ".ca")
 
 	if r.AuthType == "oidc" {
 		s.OIDCToken = cmp.Or(s.OIDCToken, readAccessToken(filepath.Join(r.clientDir, "oidctokens", s.Remote+".json")))

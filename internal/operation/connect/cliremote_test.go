@@ -16,11 +16,11 @@ func TestRemoteIsReadAsByTheCLI(t *testing.T) {
 	}{
 		"several addresses": {
 			map[string]string{".config/incus/config.yml": "remotes: {far: {addr: 'https://a,https://b, https://c', last_working_address: 'https://b'}}"},
-			Settings{Address: "https://b", fallbacks: []string{"https://c", "https://a"}},
+			Settings{Address: "https://b", fallbackAddresses: []string{"https://c", "https://a"}},
 		},
 		"the platform's folder": {
 			map[string]string{"xdg/incus/config.yml": far, "xdg/incus/client.crt": "", "xdg/incus/client.key": "", "xdg/incus/client.ca": ""},
-			Settings{Address: "https://a", ClientCertificate: "xdg/incus/client.crt", ClientKey: "xdg/incus/client.key", authority: "xdg/incus/client.ca"},
+			Settings{Address: "https://a", ClientCertificate: "xdg/incus/client.crt", ClientKey: "xdg/incus/client.key", caFile: "xdg/incus/client.ca"},
 		},
 		"a remote of all users, with a certificate of its own": {
 			map[string]string{
@@ -65,11 +65,11 @@ func TestRemoteIsReadAsByTheCLI(t *testing.T) {
 			if err := got.applyRemote(); err != nil {
 				t.Fatal(err)
 			}
-			for _, path := range []*string{&got.ClientCertificate, &got.ClientKey, &got.ServerCertificate, &got.authority} {
+			for _, path := range []*string{&got.ClientCertificate, &got.ClientKey, &got.ServerCertificate, &got.caFile} {
 				*path = strings.NewReplacer(platform, "xdg", home+"/", "").Replace(*path)
 			}
 			got.Remote = ""
-			got.fallbacks = append([]string(nil), got.fallbacks...)
+			got.fallbackAddresses = append([]string(nil), got.fallbackAddresses...)
 			if !reflect.DeepEqual(got, c.want) {
 				t.Errorf("got  %+v\nwant %+v", got, c.want)
 			}

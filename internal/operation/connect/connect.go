@@ -28,8 +28,8 @@ type Settings struct {
 	LockTimeout                                     time.Duration
 	MaxConcurrency                                  int
 
-	fallbacks []string // the remote's other addresses, to try after Address
-	authority string   // the path of the remote's CA certificate
+	fallbackAddresses []string // the remote's other addresses, to try after Address
+	caFile            string   // the path of the remote's CA certificate
 }
 
 // Invalid describes a setting that can't be used.
@@ -63,8 +63,8 @@ func (s Settings) Open(config incus.Config, engine *rollout.Engine) (client *inc
 	}
 	config.ClientCertificate, config.ClientKey = read("client_certificate", s.ClientCertificate, PEM), read("client_key", s.ClientKey, PEM)
 	config.ServerCertificate = read("server_certificate", s.ServerCertificate, pemOrFingerprint)
-	config.Authority = read("remote", s.authority, PEM)
-	config.Fallbacks = s.fallbacks
+	config.Authority = read("remote", s.caFile, PEM)
+	config.Fallbacks = s.fallbackAddresses
 	if invalid != nil {
 		return nil, invalid
 	}
@@ -75,21 +75,22 @@ func (s Settings) Open(config incus.Config, engine *rollout.Engine) (client *inc
 	config.TrustToken, config.OIDCToken = s.TrustToken, s.OIDCToken
 	client, err := incus.New(config)
 	if err != nil {
-		return nil, []Invalid{{"", err}}
+		return nil, []Invalid{{Err: err}}
 	}
 
 	prober := &probe.Prober{Server: client}
-	// With a custom transport, the addresses of the server's instances may belong to unrelated hosts on the real network, so don't connect to them
-	// directly.
+	// The prober runs health checks, and may connect directly to an instance's address. Turn that off with a custom transport, which need not lead to
+	// a server on the real network: there, the same address may belong to an unrelated host.
 	if config.Transport != nil {
 		prober.Direct = func(context.Context, string, string) (net.Conn, error) { return nil, errors.ErrUnsupported }
 	}
 
 	engine.Incus = client
-	engine.Look = prober
+	engine.Look = prober // for health checks
 	engine.PageDial = prober.PageDial
-	engine.Locks = &rollout.Locks{}
+	engine.Locks = &rollout.Locks{} // the locks within this process
 	engine.TokenExpiry = client.TokenExpiry()
+	// The locks against other processes are stored on the server, as Incus profiles.
 	engine.Leases = &lease.Leases{
 		Profiles: lease.ProfilesOf(client), CreateProject: client.CreateProject, Project: s.LockProject, Wait: s.LockTimeout, Holder: lockHolderName(),
 	}
