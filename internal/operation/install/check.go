@@ -29,7 +29,7 @@ func localAPIAddress(httpsAddress string) string {
 	}
 	host, port, err := net.SplitHostPort(httpsAddress)
 	if err != nil {
-		host, port = strings.Trim(httpsAddress, "[]"), "8443"
+		host, port = strings.Trim(httpsAddress, "[]"), "8443" // the default port of Incus
 	}
 	if host == "" || host == "localhost" || net.ParseIP(host).IsUnspecified() {
 		host = "127.0.0.1"
@@ -42,26 +42,28 @@ func validationError(format string, args ...any) error { return inventory.Refusa
 
 // Check returns inventory.ErrRefused if the server can't run the agents.
 func (b Backup) Check(ctx context.Context) error {
-	_, err := b.validatedPlacements(ctx, false)
+	const isNew = false // only Apply rejects a name that is in use
+	_, err := b.validatedPlacements(ctx, isNew)
 	return err
 }
 
-// validatedPlacements returns the placements of the agents, or an error if the backup can't be deployed. If isNew is set, it also rejects the name of an
-// existing backup that uses another repository.
+// validatedPlacements returns the agents' placements (one for each node), or an error if the backup can't be deployed. If isNew is set, it also rejects
+// the name of an existing backup that uses another repository.
 func (b Backup) validatedPlacements(ctx context.Context, isNew bool) ([]placement, error) {
 	placements, err := b.placements(ctx)
 	if err != nil || len(placements) == 0 {
 		return nil, err
 	}
 
-	if len(placements) > 1 && b.Settings.Folder() != "" {
+	if len(placements) > 1 && b.Settings.Folder() != "" { // the repository is a folder of the server
 		return nil, validationError("each node of a cluster would have its own folder %s. Use a repository on the network", b.Settings.Folder())
 	}
 
-	for _, s := range placements {
-		createsOverOtherRepository := isNew && len(s.agents) > 0 && s.agents[0].Settings.Repository != b.Settings.Repository
-		if createsOverOtherRepository && s.agents[0].Config[app.KeyPhase] == string(app.Active) {
-			return nil, fmt.Errorf("%w: a backup of this name has the repository %s. Choose another name", inventory.ErrExists, s.agents[0].Settings.Repository)
+	for _, p := range placements {
+		createsOverOtherRepository := isNew && len(p.existingAgents) > 0 && p.existingAgents[0].Settings.Repository != b.Settings.Repository
+		if createsOverOtherRepository && p.existingAgents[0].Config[app.KeyPhase] == string(app.Active) {
+			return nil, fmt.Errorf("%w: a backup of this name has the repository %s. Choose another name", inventory.ErrExists,
+				p.existingAgents[0].Settings.Repository)
 		}
 	}
 	return placements, checkAPIAccess(ctx, b.Engine, placements)
@@ -69,26 +71,27 @@ func (b Backup) validatedPlacements(ctx context.Context, isNew bool) ([]placemen
 
 // checkAPIAccess returns inventory.ErrRefused if an agent could not reach the Incus API, or would get more access than its project allows.
 func checkAPIAccess(ctx context.Context, e *rollout.Engine, placements []placement) error {
-	for _, s := range placements {
-		if err := s.checkAddress(); err != nil {
+	for _, p := range placements {
+		if err := p.checkAddress(); err != nil {
 			return err
 		}
 	}
 	if len(placements) == 0 {
 		return nil
 	}
-	return placements[0].checkLockProject(ctx, e)
+	return placements[0].checkLockProject(ctx, e) // all placements have the same projects
 }
 
 // checkRepositoryFolder rejects a new local repository whose folder doesn't exist on the server. The folder is not created automatically: its disk may
 // just not be mounted, and the backups could then end up on the same disk as the data.
-func (b Backup) checkRepositoryFolder(ctx context.Context, s placement) error {
+func (b Backup) checkRepositoryFolder(ctx context.Context, p placement) error {
 	folder := b.Settings.Folder()
-	if folder == "" || s.hasUsed(b.Settings.Repository) {
+	if folder == "" || p.hasUsedRepository(b.Settings.Repository) {
 		return nil
 	}
 
-	want, err := b.request(s, backup.Secrets{})
+	// Incus checks the folder as a disk of an instance like the agent. The agent's request only supplies the node and the settings, so it needs no secrets.
+	want, err := b.request(p, backup.Secrets{})
 	if err != nil {
 		return b.installer().failure("start its agent", err)
 	}
@@ -113,9 +116,9 @@ func (b Backup) checkRepositoryFolder(ctx context.Context, s placement) error {
 }
 
 // checkAddress returns an error unless the server's HTTPS API listens on an IP address.
-func (s placement) checkAddress() error {
-	switch host, _, _ := net.SplitHostPort(s.settings.Address); {
-	case s.settings.Address == "":
+func (p placement) checkAddress() error {
+	switch host, _, _ := net.SplitHostPort(p.settings.Address); {
+	case p.settings.Address == "":
 		return validationError("the agent needs the server's HTTPS API. Run `incus config set core.https_address=127.0.0.1:8443` on the server. " +
 			"If that key is set, this client is restricted: only an administrator can add the agent's certificate")
 	case net.ParseIP(host) == nil:
@@ -126,8 +129,8 @@ func (s placement) checkAddress() error {
 
 // checkLockProject returns an error if the agent's project is restricted and the project that stores the locks is not. The agent's certificate covers
 // both projects, so the second one would be a way around the restrictions.
-func (s placement) checkLockProject(ctx context.Context, e *rollout.Engine) error {
-	own, locks := s.settings.Project, s.settings.LockProject
+func (p placement) checkLockProject(ctx context.Context, e *rollout.Engine) error {
+	own, locks := p.settings.Project, p.settings.LockProject
 	restricted := map[string]bool{}
 	for _, name := range []string{own, locks} {
 		project, err := e.Incus.GetProject(ctx, name)

@@ -21,25 +21,27 @@ func (b Backup) awaitIdle(ctx context.Context, a backup.Agent) error {
 	instances.Log(ctx, "wait until "+a.Name+" is idle", app.IsStep())
 	waiting, stop := context.WithTimeout(ctx, idleTimeout)
 	defer stop()
-	if _, err := a.Run(waiting, "idle"); err == nil || waiting.Err() == nil || ctx.Err() != nil {
+	_, err := a.Run(waiting, "idle") // this command of the agent exits when no backup is running
+	if timedOut := err != nil && waiting.Err() != nil && ctx.Err() == nil; !timedOut {
 		return err
 	}
 
 	instances.Log(ctx, "interrupt the backup in "+a.Name, app.IsStep())
 	ctx, stop = retry.Detached(ctx, retry.OperationTimeout)
 	defer stop()
-	a, err := b.stop(ctx, a)
+	a, err = b.stop(ctx, a)
 	if err != nil {
 		return err
 	}
 
-	// Start the old agent again, so that it keeps working if the new agent fails.
+	// Clean up after the interrupted backup, and start the old agent again, so that it keeps working if the new agent fails.
 	return errors.Join(a.Tidy(ctx), instances.Start(ctx, a.Name))
 }
 
 // stop stops an agent, and returns it with its instance read again from the server.
 func (b Backup) stop(ctx context.Context, a backup.Agent) (backup.Agent, error) {
-	if err := a.Points.Instances.Stop(ctx, a.Name, false); err != nil {
+	const isVM = false
+	if err := a.Points.Instances.Stop(ctx, a.Name, isVM); err != nil {
 		return a, err
 	}
 	now, _, err := b.Engine.Incus.GetInstance(ctx, a.Name)

@@ -36,7 +36,7 @@ func (b Backup) placements(ctx context.Context) ([]placement, error) {
 	}
 
 	settings := b.Settings
-	settings.Clusters = true
+	settings.Clusters = true // the agents of this release can back up clustered Apps, such as PostgreSQL
 	return placementsOnNodes(ctx, b.Engine, "backup-"+settings.Name, settings, agents)
 }
 
@@ -50,9 +50,9 @@ func (b Backup) Read(ctx context.Context) (states map[string]string, warnings ap
 
 	trusted, err := trustedFingerprints(ctx, b.Engine)
 	states = map[string]string{}
-	for _, s := range placements {
-		states[s.settings.Instance] = s.state(trusted)
-		for _, a := range s.agents {
+	for _, p := range placements {
+		states[p.settings.Instance] = p.state(trusted)
+		for _, a := range p.existingAgents {
 			if run := a.Statuses()[backup.WholeRun]; run.Error != "" {
 				warnings = append(warnings, app.Warning{Title: backup.FailedTitle, Text: run.Error + "\n\n" + a.Advice()})
 			}
@@ -79,12 +79,12 @@ func (b Backup) Apply(ctx context.Context, isNew bool) (instances []string, warn
 		return nil, nil, locked.failure("start its agent", err)
 	}
 
-	prepare := func(s placement) (plan.Request, error) {
-		if err := b.checkRepositoryFolder(ctx, s); err != nil {
+	prepare := func(p placement) (plan.Request, error) {
+		if err := b.checkRepositoryFolder(ctx, p); err != nil {
 			return plan.Request{}, err
 		}
-		want, err := b.prepare(ctx, s)
-		return want, locked.failure("start its agent "+s.settings.Instance, err)
+		want, err := b.prepare(ctx, p)
+		return want, locked.failure("start its agent "+p.settings.Instance, err)
 	}
 	addAdvice := func(_ placement, f *rollout.Failure) {
 		f.Checks, f.Advice = "", "Check repository and secrets_wo, and apply again."
@@ -93,23 +93,23 @@ func (b Backup) Apply(ctx context.Context, isNew bool) (instances []string, warn
 }
 
 // prepare makes sure that no backup is running on the node, registers a new certificate, and returns the request for the new agent.
-func (b Backup) prepare(ctx context.Context, s placement) (want plan.Request, err error) {
-	for _, a := range s.agents {
+func (b Backup) prepare(ctx context.Context, p placement) (want plan.Request, err error) {
+	for _, a := range p.existingAgents {
 		if a.Running() {
 			err = b.awaitIdle(ctx, a)
 		} else {
-			err = a.Tidy(ctx)
+			err = a.Tidy(ctx) // clean up after a backup that the stop has interrupted
 		}
 		if err != nil {
 			return want, err
 		}
 	}
 
-	secrets, err := issueCertificate(ctx, b.Engine, s.settings)
+	secrets, err := issueCertificate(ctx, b.Engine, p.settings)
 	if err != nil {
 		return want, err
 	}
-	return b.request(s, secrets)
+	return b.request(p, secrets)
 }
 
 // Destroy deletes the agents and their certificates. It interrupts a running backup, and keeps the repository.
@@ -122,8 +122,8 @@ func (b Backup) Destroy(ctx context.Context) error {
 		return b.installer().failure("delete its agent", err)
 	}
 
-	return b.installer().delete(ctx, placements, func(s placement) error {
-		for _, a := range s.agents {
+	return b.installer().delete(ctx, placements, func(p placement) error {
+		for _, a := range p.existingAgents {
 			if err := b.stopAndCleanUp(ctx, a); err != nil {
 				return err
 			}
@@ -142,10 +142,10 @@ func (b Backup) stopAndCleanUp(ctx context.Context, a backup.Agent) error {
 		return err
 	}
 
-	attached := func(name string) bool { return volume.IsPartial(name) && a.Devices[name] != nil }
-	return errors.Join(a.Tidy(ctx), a.Points.Volumes.DiscardNamed(ctx, attached))
+	isMountedPartial := func(name string) bool { return volume.IsPartial(name) && a.Devices[name] != nil }
+	return errors.Join(a.Tidy(ctx), a.Points.Volumes.DiscardNamed(ctx, isMountedPartial))
 }
 
 func (b Backup) installer() installer {
-	return installer{engine: b.Engine, kind: "backup", name: b.Settings.Name, tag: app.KeyAgent}
+	return installer{engine: b.Engine, kind: "backup", name: b.Settings.Name, settingsKey: app.KeyAgent}
 }

@@ -27,16 +27,16 @@ func TestStateOfAnAgent(t *testing.T) {
 		want   string
 	}{
 		{"an agent with the wanted settings stays", func(*placement) {}, Running},
-		{"a node without an agent gets one", func(s *placement) { s.agents = nil }, Missing},
-		{"a stopped agent is reported", func(s *placement) { s.agents[0].Status = incus.StatusStopped }, Stopped},
-		{"a second instance is from an interrupted update", func(s *placement) { s.agents = append(s.agents, s.agents[0]) }, Outdated},
-		{"a candidate is from an interrupted update", func(s *placement) { s.agents[0].Config[app.KeyPhase] = string(app.Candidate) }, Outdated},
-		{"an agent that the server doesn't trust is replaced", func(s *placement) { s.agents[0].Settings.Certificate = "removed" }, Outdated},
+		{"a node without an agent gets one", func(s *placement) { s.existingAgents = nil }, Missing},
+		{"a stopped agent is reported", func(s *placement) { s.existingAgents[0].Status = incus.StatusStopped }, Stopped},
+		{"a second instance is from an interrupted update", func(s *placement) { s.existingAgents = append(s.existingAgents, s.existingAgents[0]) }, Outdated},
+		{"a candidate is from an interrupted update", func(s *placement) { s.existingAgents[0].Config[app.KeyPhase] = string(app.Candidate) }, Outdated},
+		{"an agent that the server doesn't trust is replaced", func(s *placement) { s.existingAgents[0].Settings.Certificate = "removed" }, Outdated},
 		{"an agent is replaced if the server has another address", func(s *placement) { s.settings.Address = "127.0.0.1:9443" }, Outdated},
-		{"an agent of another build is replaced", func(s *placement) { s.agents[0].Settings.Program = "other" }, Outdated},
+		{"an agent of another build is replaced", func(s *placement) { s.existingAgents[0].Settings.Program = "other" }, Outdated},
 		{"an agent stays if the provider has no build for its node", func(s *placement) {
 			s.architecture = "s390x"
-			s.agents[0].Settings.Program = "other"
+			s.existingAgents[0].Settings.Program = "other"
 		}, Running},
 		{"another format alone replaces no agent", func(s *placement) { s.settings.Format++ }, Running},
 	} {
@@ -46,7 +46,7 @@ func TestStateOfAnAgent(t *testing.T) {
 		agent.Config = map[string]string{app.KeyPhase: string(app.Active)}
 		agent.Settings.Certificate = "trusted"
 		agent.Settings.Program = program.Digest
-		s := placement{settings: wanted, architecture: architecture, agents: backup.Agents{agent}}
+		s := placement{settings: wanted, architecture: architecture, existingAgents: backup.Agents{agent}}
 		c.change(&s)
 		if got := s.state([]string{"trusted"}); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.name, got, c.want)

@@ -39,37 +39,39 @@ func (m Monitor) Instance() string { return "monitor-" + m.Name }
 // placement returns where the monitor runs. An existing monitor stays on its node, and a new monitor goes to the first online node. It returns
 // inventory.ErrOffline if the monitor's node is not online.
 func (m Monitor) placement(ctx context.Context) (placement, error) {
-	s := placement{settings: backup.Settings{Name: m.Name, Instance: m.Instance()}}
+	p := placement{settings: backup.Settings{Name: m.Name, Instance: m.Instance()}}
 	project, err := inventory.ReadProject(ctx, m.Engine.Incus, inventory.NoStates)
 	if err != nil {
-		return s, err
+		return p, err
 	}
 	nodes, err := fleet.Read(ctx, m.Engine.Incus.UseTarget(""))
 	if err != nil {
-		return s, err
+		return p, err
 	}
 
 	for _, raw := range project.Instances {
 		settings := settingsOf(raw, app.KeyMonitor)
+		// The server doesn't show the settings of an instance on an offline node, so recognize such an instance by its name.
 		if settings.Name == m.Name || (raw.Name == m.Instance() && raw.Unreachable()) {
-			s.agents = append(s.agents, backup.Agent{Instance: raw, Settings: settings})
-			s.node = s.agents[0].Node()
+			p.existingAgents = append(p.existingAgents, backup.Agent{Instance: raw, Settings: settings})
+			p.node = p.existingAgents[0].Node()
 		}
+		// Reject a monitor whose settings are stored in a format that this release can't use.
 		if err := app.CheckFormat("monitor "+settings.Name, settings.Format); err != nil && settings.Name == m.Name {
-			return s, err
+			return p, err
 		}
 	}
 
-	at := slices.IndexFunc(nodes.Nodes, func(node fleet.Node) bool { return node.Online() && (s.node == "" || s.node == node.Name) })
+	at := slices.IndexFunc(nodes.Nodes, func(node fleet.Node) bool { return node.Online() && (p.node == "" || p.node == node.Name) })
 	if at < 0 {
-		return s, fmt.Errorf("%w: the monitor is on node %s. Bring the node back, or remove it from the cluster", inventory.ErrOffline, s.node)
+		return p, fmt.Errorf("%w: the monitor is on node %s. Bring the node back, or remove it from the cluster", inventory.ErrOffline, p.node)
 	}
-	s.architecture = nodes.Nodes[at].Architecture
+	p.architecture = nodes.Nodes[at].Architecture
 	if nodes.Mode == fleet.Cluster {
-		s.node = nodes.Nodes[at].Name
+		p.node = nodes.Nodes[at].Name
 	}
-	err = s.readConnectionSettings(ctx, m.Engine)
-	return s, err
+	err = p.readConnectionSettings(ctx, m.Engine)
+	return p, err
 }
 
 // Check returns inventory.ErrRefused if the server can't run the monitor.
@@ -79,31 +81,31 @@ func (m Monitor) Check(ctx context.Context) error {
 }
 
 func (m Monitor) validatedPlacement(ctx context.Context) (placement, error) {
-	s, err := m.placement(ctx)
+	p, err := m.placement(ctx)
 	if err != nil {
-		return s, err
+		return p, err
 	}
-	return s, checkAPIAccess(ctx, m.Engine, []placement{s})
+	return p, checkAPIAccess(ctx, m.Engine, []placement{p})
 }
 
 // Read returns the state of the monitor, and warnings if it can't deliver its messages.
 func (m Monitor) Read(ctx context.Context) (state string, warnings app.Warnings, err error) {
-	s, err := m.placement(ctx)
+	p, err := m.placement(ctx)
 	if errors.Is(err, inventory.ErrOffline) {
-		return Unreachable, app.Warnings{app.Warningf("Monitor doesn't run", "its node %s is not online.", s.node)}, nil
+		return Unreachable, app.Warnings{app.Warningf("Monitor doesn't run", "its node %s is not online.", p.node)}, nil
 	}
 	if err != nil {
 		return "", nil, err
 	}
 
-	for _, a := range s.activeAgents() {
+	for _, a := range p.activeAgents() {
 		alerts := monitor.AlertStateOf(a.Config)
 		for _, text := range alerts.DeliveryErrors() {
 			warnings = append(warnings, app.Warning{Title: "Monitor can't report", Text: text + ". Check the URL, and the network of the monitor."})
 		}
 	}
 	trusted, err := trustedFingerprints(ctx, m.Engine)
-	return s.state(trusted), warnings, err
+	return p.state(trusted), warnings, err
 }
 
 // Apply creates or replaces the monitor, and warns if its greetings were not delivered. Errors contain a *rollout.Failure.
@@ -115,16 +117,16 @@ func (m Monitor) Apply(ctx context.Context) (warnings app.Warnings, err error) {
 	defer release()
 	m.Engine = locked.engine
 
-	s, err := m.validatedPlacement(ctx)
+	p, err := m.validatedPlacement(ctx)
 	if err != nil {
 		return nil, locked.failure("start it", err)
 	}
 
-	prepare := func(s placement) (plan.Request, error) {
-		want, err := m.prepare(ctx, s)
+	prepare := func(p placement) (plan.Request, error) {
+		want, err := m.prepare(ctx, p)
 		return want, locked.failure("start it", err)
 	}
-	if _, warnings, err = locked.replace(ctx, []placement{s}, prepare, nil); err != nil {
+	if _, warnings, err = locked.replace(ctx, []placement{p}, prepare, nil); err != nil {
 		return warnings, err
 	}
 
@@ -156,14 +158,15 @@ func (m Monitor) awaitGreetings(ctx context.Context) (failures []string, err err
 		return nil, err
 	}
 	alerts := monitor.AlertStateOf(raw.Config)
+	// Each URL has an outbox. Keep those whose greeting has not been accepted.
 	maps.DeleteFunc(alerts.Outboxes, func(_ string, box *monitor.Outbox) bool { return box == nil || box.Greeted })
 	return alerts.DeliveryErrors(), nil
 }
 
 // prepare registers a new certificate, and returns the request for a new monitor. The monitor starts last and stops first, so that a reboot of the
 // server raises no alerts.
-func (m Monitor) prepare(ctx context.Context, s placement) (plan.Request, error) {
-	secrets, err := issueCertificate(ctx, m.Engine, s.settings)
+func (m Monitor) prepare(ctx context.Context, p placement) (plan.Request, error) {
+	secrets, err := issueCertificate(ctx, m.Engine, p.settings)
 	if err != nil {
 		return plan.Request{}, err
 	}
@@ -174,18 +177,18 @@ func (m Monitor) prepare(ctx context.Context, s placement) (plan.Request, error)
 	a := m.App
 	a.Description = monitor.Description(m.Name)
 	a.Config = map[string]string{inventory.StartPriorityKey: "-1000", inventory.StopPriorityKey: "1000"}
-	return s.request(a, monitor.Program, app.KeyMonitor, secrets)
+	return p.request(a, monitor.Program, app.KeyMonitor, secrets)
 }
 
 // Destroy deletes the monitor and its certificate.
 func (m Monitor) Destroy(ctx context.Context) error {
-	s, err := m.placement(ctx)
+	p, err := m.placement(ctx)
 	if err != nil {
 		return m.installer().failure("delete it", err)
 	}
-	return m.installer().delete(ctx, []placement{s}, nil)
+	return m.installer().delete(ctx, []placement{p}, nil)
 }
 
 func (m Monitor) installer() installer {
-	return installer{engine: m.Engine, kind: "monitor", name: m.Name, tag: app.KeyMonitor}
+	return installer{engine: m.Engine, kind: "monitor", name: m.Name, settingsKey: app.KeyMonitor}
 }

@@ -27,7 +27,7 @@ const (
 type placement struct {
 	settings           backup.Settings // the desired settings; monitors and Docker sockets use this type too
 	node, architecture string          // node is empty on a standalone server
-	agents             backup.Agents   // the existing instances; more than one after an interrupted update
+	existingAgents     backup.Agents   // the existing instances; more than one after an interrupted update
 }
 
 // placementsOnNodes returns a placement for each online node, and assigns the existing agents to their nodes. The names of new instances start with
@@ -39,63 +39,64 @@ func placementsOnNodes(ctx context.Context, e *rollout.Engine, prefix string, se
 	}
 
 	for _, node := range slices.DeleteFunc(nodes.Nodes, func(node fleet.Node) bool { return !node.Online() }) {
-		s := placement{settings: settings, architecture: node.Architecture}
+		p := placement{settings: settings, architecture: node.Architecture}
 		if nodes.Mode == fleet.Cluster {
-			s.node = node.Name
+			p.node = node.Name
 		}
-		s.agents = slices.DeleteFunc(slices.Clone(agents), func(a backup.Agent) bool { return a.Node() != s.node })
-		s.settings.Instance = app.StableName(prefix, s.node == "", s.node)
-		if len(s.agents) > 0 {
-			s.settings.Instance = s.agents[0].Settings.Instance // keep the name, even if the server has joined a cluster since
+		p.existingAgents = slices.DeleteFunc(slices.Clone(agents), func(a backup.Agent) bool { return a.Node() != p.node })
+		isStandalone := p.node == ""
+		p.settings.Instance = app.StableName(prefix, isStandalone, p.node)
+		if len(p.existingAgents) > 0 {
+			p.settings.Instance = p.existingAgents[0].Settings.Instance // keep the name, even if the server has joined a cluster since
 		}
-		if err := s.readConnectionSettings(ctx, e); err != nil {
+		if err := p.readConnectionSettings(ctx, e); err != nil {
 			return nil, err
 		}
-		all = append(all, s)
+		all = append(all, p)
 	}
 	return all, nil
 }
 
 // readConnectionSettings fills in the settings with which the agent connects to the Incus API.
-func (s *placement) readConnectionSettings(ctx context.Context, e *rollout.Engine) error {
+func (p *placement) readConnectionSettings(ctx context.Context, e *rollout.Engine) error {
 	client := e.Incus.UseTarget("")
 	server, err := client.GetServer(ctx)
 	if err != nil {
 		return err
 	}
-	httpsAddress, err := client.UseTarget(s.node).GetHTTPSAddress(ctx)
+	httpsAddress, err := client.UseTarget(p.node).GetHTTPSAddress(ctx)
 	if err != nil {
 		return err
 	}
 
-	s.settings.Format = app.Format
-	s.settings.Address = localAPIAddress(httpsAddress)
-	s.settings.Server = server.Environment.CertificateFingerprint
-	s.settings.Project = client.Project()
-	s.settings.LockProject = cmp.Or(e.Leases.Project, lease.DefaultProject)
+	p.settings.Format = app.Format
+	p.settings.Address = localAPIAddress(httpsAddress)
+	p.settings.Server = server.Environment.CertificateFingerprint
+	p.settings.Project = client.Project()
+	p.settings.LockProject = cmp.Or(e.Leases.Project, lease.DefaultProject)
 	return nil
 }
 
 // state returns Running, Stopped, Missing or Outdated. trusted lists the fingerprints of the certificates that the server trusts.
-func (s placement) state(trusted []string) string {
-	if len(s.agents) == 0 {
+func (p placement) state(trusted []string) string {
+	if len(p.existingAgents) == 0 {
 		return Missing
 	}
 
-	a := s.agents[0]
-	// Copy the settings that must not count as a difference in the comparison below. The program counts only if this provider has a build for the node's
-	// architecture, because otherwise it could not replace the agent.
-	s.settings.Certificate, s.settings.Format = a.Settings.Certificate, a.Settings.Format
-	s.settings.Program = a.Settings.Program
-	if program, err := binary.For(s.architecture); err == nil {
-		s.settings.Program = program.Digest
+	a := p.existingAgents[0]
+	// The agent's settings are compared with the desired ones below. Copy those that must not count as a difference. The digest of the agent's program
+	// counts only if this provider has a build for the node's architecture, because otherwise it could not replace the agent.
+	p.settings.Certificate, p.settings.Format = a.Settings.Certificate, a.Settings.Format
+	p.settings.Program = a.Settings.Program
+	if program, err := binary.For(p.architecture); err == nil {
+		p.settings.Program = program.Digest
 	}
 
+	wasInterrupted := len(p.existingAgents) > 1 || a.Config[app.KeyPhase] != string(app.Active)
 	switch {
 	case !a.Running():
 		return Stopped
-	case len(s.agents) > 1, a.Config[app.KeyPhase] != string(app.Active), !slices.Contains(trusted, a.Settings.Certificate),
-		toJSON(a.Settings) != toJSON(s.settings):
+	case wasInterrupted, !slices.Contains(trusted, a.Settings.Certificate), toJSON(a.Settings) != toJSON(p.settings):
 		return Outdated
 	}
 	return Running

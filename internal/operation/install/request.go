@@ -25,40 +25,40 @@ func toJSON[T backup.Settings | backup.Secrets](value T) string {
 }
 
 // request returns the request for a backup agent.
-func (b Backup) request(s placement, secrets backup.Secrets) (plan.Request, error) {
-	secrets.MustExist = s.hasUsed(b.Settings.Repository)
+func (b Backup) request(p placement, secrets backup.Secrets) (plan.Request, error) {
+	secrets.MustExist = p.hasUsedRepository(b.Settings.Repository) // the new agent must find the repository, rather than create it
 	secrets.PingURL = b.PingURL
 	secrets.Variables, secrets.Files = b.splitSecrets()
 
 	a := b.App
 	a.Description = "agent of backup " + b.Settings.Name
-	a.Config = map[string]string{app.KeyThaws: "true"}
+	a.Config = map[string]string{app.KeyThaws: "true"} // this agent thaws frozen instances whose pause has passed its deadline
 	for _, name := range slices.Sorted(maps.Keys(b.Secrets)) {
-		if path.IsAbs(name) {
+		if path.IsAbs(name) { // any other name is that of an environment variable
 			a.Files = append(a.Files, renderer.File{Path: name, Content: secretFileContent(b.Secrets[name]), Mode: 0o600, Secret: true})
 		}
 	}
-	return s.request(a, backup.Program, app.KeyAgent, secrets)
+	return p.request(a, backup.Program, app.KeyAgent, secrets)
 }
 
-// hasUsed reports whether the node's current agent is configured for the repository, which must therefore exist already.
-func (s placement) hasUsed(repository string) bool {
-	served := s.activeAgents()
+// hasUsedRepository reports whether the node's current agent is configured for the repository, which must therefore exist already.
+func (p placement) hasUsedRepository(repository string) bool {
+	served := p.activeAgents()
 	return len(served) > 0 && served[0].Settings.Repository == repository
 }
 
 // activeAgents returns the agents that have been promoted, leaving out the candidates of an interrupted update.
-func (s placement) activeAgents() backup.Agents {
-	return slices.DeleteFunc(slices.Clone(s.agents), func(a backup.Agent) bool { return a.Config[app.KeyPhase] != string(app.Active) })
+func (p placement) activeAgents() backup.Agents {
+	return slices.DeleteFunc(slices.Clone(p.existingAgents), func(a backup.Agent) bool { return a.Config[app.KeyPhase] != string(app.Active) })
 }
 
 // request adds the settings that all kinds of agents share to the App a, and returns the request for it. programPath is the path of the agent's program
 // in the instance, and settingsKey is the instance config key that stores the agent's settings.
-func (s placement) request(a renderer.App, programPath, settingsKey string, secrets backup.Secrets) (plan.Request, error) {
-	program, err := binary.For(s.architecture)
+func (p placement) request(a renderer.App, programPath, settingsKey string, secrets backup.Secrets) (plan.Request, error) {
+	program, err := binary.For(p.architecture) // the error is returned at the end
 	secrets.Settings.Program = program.Digest
 
-	a.Name = s.settings.Instance
+	a.Name = p.settings.Instance
 	a.Type = generic.Stateless{}.Type().Name
 	a.Image = cmp.Or(a.Image, DefaultImage)
 	a.Replicas = 1
@@ -70,13 +70,13 @@ func (s placement) request(a renderer.App, programPath, settingsKey string, secr
 
 	a.Config[settingsKey] = toJSON(secrets.Settings)
 	a.Config[inventory.BootKey] = "true"
-	if s.node != "" {
+	if p.node != "" {
 		a.Config["cluster.evacuate"] = "stop"
 	}
 
 	// The agent reaches the Incus API through a proxy device.
 	devices := map[string]map[string]string{
-		"incus": {"type": "proxy", "bind": "instance", "listen": "tcp:" + backup.API, "connect": "tcp:" + s.settings.Address},
+		"incus": {"type": "proxy", "bind": "instance", "listen": "tcp:" + backup.API, "connect": "tcp:" + p.settings.Address},
 	}
 	maps.Copy(devices, a.Devices)
 	a.Devices = devices
@@ -85,9 +85,9 @@ func (s placement) request(a renderer.App, programPath, settingsKey string, secr
 		renderer.File{Path: backup.SecretsFile, Content: toJSON(secrets), Mode: 0o600, Secret: true})
 
 	return plan.Request{
-		Prior: plan.Prior{New: len(s.activeAgents()) == 0},
+		Prior: plan.Prior{New: len(p.activeAgents()) == 0},
 		DesiredState: plan.DesiredState{
-			App: a, Replicas: app.Replicas{Count: 1}, Node: s.node, OnFailure: plan.Undo, OfflineNodes: plan.FailOffline,
+			App: a, Replicas: app.Replicas{Count: 1}, Node: p.node, OnFailure: plan.Undo, OfflineNodes: plan.FailOffline,
 			Rollout: plan.Policy{HealthyDeadline: 5 * time.Minute, AllowDowntime: true}, Health: plan.HealthChecks{Interval: time.Second, Timeout: time.Minute},
 		},
 	}, err

@@ -45,7 +45,8 @@ func (b Backup) ChangedSecrets(ctx context.Context) (agent string, names []strin
 	if err != nil {
 		return "", nil, err
 	}
-	a, err := agents.On("")
+	const anyNode = ""
+	a, err := agents.On(anyNode)
 	if err != nil { // no agent is running, and the next agent gets the configured secrets anyway
 		return "", nil, nil
 	}

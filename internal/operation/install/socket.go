@@ -57,8 +57,8 @@ func (d DockerSocket) Check(ctx context.Context) error {
 	return cmp.Or(err, checkAPIAccess(ctx, d.Engine, placements), d.checkHidden(project))
 }
 
-// checkHidden rejects a new socket if its API would leave out an existing service; see inventory.HiddenServices. The check is skipped if the socket
-// already has an agent or a client, because an existing socket must remain repairable.
+// checkHidden rejects a new socket if its API would not list an existing service. The check is skipped if the socket already has an agent (a device
+// that listens on it) or a client (a device that connects to it), because an existing socket must remain repairable.
 func (d DockerSocket) checkHidden(project inventory.Project) error {
 	file := "unix:" + listing.ServerFile(d.Engine.Incus.Project()+"/"+d.Name)
 	for _, raw := range project.Instances {
@@ -85,8 +85,8 @@ func (d DockerSocket) Read(ctx context.Context) (states map[string]string, warni
 
 	trusted, err := trustedFingerprints(ctx, d.Engine)
 	states = map[string]string{}
-	for _, s := range placements {
-		states[s.settings.Instance] = s.state(trusted)
+	for _, p := range placements {
+		states[p.settings.Instance] = p.state(trusted)
 	}
 	for _, why := range inventory.HiddenServices(project.Where(isPermanent)) {
 		warnings.Add(listing.HiddenWarning(why))
@@ -94,15 +94,16 @@ func (d DockerSocket) Read(ctx context.Context) (states map[string]string, warni
 	return states, warnings, err
 }
 
+// isPermanent reports whether an instance is a regular one, rather than a helper container or part of a sandbox.
 func isPermanent(raw incus.Instance) bool { return !temporary.IsInstance(raw.Name) }
 
-// UnlistedStacks warns about stacks whose labels are not stored on the server, because an earlier release of the provider applied them. Their next plan
-// finds the socket, and the apply then stores the labels.
+// UnlistedStacks warns about stacks whose Docker labels are not stored on the server, because an earlier release of the provider applied them. The
+// socket can't list their services until their next apply has stored the labels.
 func (d DockerSocket) UnlistedStacks(ctx context.Context) app.Warnings {
 	project, _ := inventory.ReadProject(ctx, d.Engine.Incus, inventory.NoStates) // Check reports an error
 	names := map[string]bool{}
 	for _, raw := range project.Instances {
-		_, hasListing := listing.Of(raw.Config)
+		_, hasListing := listing.Of(raw.Config) // the stored data from which the socket describes a service
 		if !hasListing && raw.Config[app.KeyService] != "" && isPermanent(raw) {
 			names[app.OwnerOf(raw.Config)] = true
 		}
@@ -129,25 +130,25 @@ func (d DockerSocket) Apply(ctx context.Context) (instances []string, warnings a
 		return nil, nil, locked.failure("start its agent", err)
 	}
 
-	prepare := func(s placement) (plan.Request, error) {
-		want, err := d.prepare(ctx, s)
-		return want, locked.failure("start its agent "+s.settings.Instance, err)
+	prepare := func(p placement) (plan.Request, error) {
+		want, err := d.prepare(ctx, p)
+		return want, locked.failure("start its agent "+p.settings.Instance, err)
 	}
-	addAdvice := func(s placement, f *rollout.Failure) {
-		f.Advice = "Check that Incus answers at " + s.settings.Address + ", and apply again."
+	addAdvice := func(p placement, f *rollout.Failure) {
+		f.Advice = "Check that Incus answers at " + p.settings.Address + ", and apply again."
 	}
 	return locked.replace(ctx, placements, prepare, addAdvice)
 }
 
 // prepare registers a new certificate, and returns the request for a new agent. The agent has no network interface, and starts before the stacks when
 // the server boots.
-func (d DockerSocket) prepare(ctx context.Context, s placement) (plan.Request, error) {
-	secrets, err := issueCertificate(ctx, d.Engine, s.settings)
+func (d DockerSocket) prepare(ctx context.Context, p placement) (plan.Request, error) {
+	secrets, err := issueCertificate(ctx, d.Engine, p.settings)
 	if err != nil {
 		return plan.Request{}, err
 	}
 
-	file := listing.ServerFile(s.settings.Project + "/" + d.Name)
+	file := listing.ServerFile(p.settings.Project + "/" + d.Name)
 	a := d.App
 	a.Description = "agent of Docker socket " + d.Name
 	a.Config = map[string]string{inventory.StartPriorityKey: "1000", inventory.StopPriorityKey: "-1000"}
@@ -155,7 +156,7 @@ func (d DockerSocket) prepare(ctx context.Context, s placement) (plan.Request, e
 		"eth0":              {"type": "none"},
 		listing.AgentDevice: {"type": "proxy", "bind": "host", "listen": "unix:" + file, "connect": "unix:" + listing.Address, "mode": "0600"},
 	}
-	return s.request(a, listing.Program, app.KeyDockerSocket, secrets)
+	return p.request(a, listing.Program, app.KeyDockerSocket, secrets)
 }
 
 // Destroy deletes the agents and their certificates.
@@ -168,5 +169,5 @@ func (d DockerSocket) Destroy(ctx context.Context) error {
 }
 
 func (d DockerSocket) installer() installer {
-	return installer{engine: d.Engine, kind: "docker-socket", name: d.Name, tag: app.KeyDockerSocket}
+	return installer{engine: d.Engine, kind: "docker-socket", name: d.Name, settingsKey: app.KeyDockerSocket}
 }

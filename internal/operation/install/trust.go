@@ -81,7 +81,7 @@ func deleteUnusedCertificates(ctx context.Context, e *rollout.Engine, settingsKe
 	client := e.Incus.UseTarget("")
 	all, err := client.GetCertificates(ctx)
 	for _, c := range all {
-		isForPlacement := slices.ContainsFunc(placements, func(s placement) bool { return c.Name == certificateName(s.settings) })
+		isForPlacement := slices.ContainsFunc(placements, func(p placement) bool { return c.Name == certificateName(p.settings) })
 		isUsed := slices.ContainsFunc(project.Instances, func(raw incus.Instance) bool { return settingsOf(raw, settingsKey).Certificate == c.Fingerprint })
 		if isForPlacement && !isUsed {
 			err = errors.Join(err, client.DeleteCertificate(ctx, c.Fingerprint))
