@@ -24,11 +24,11 @@ func (c catalog) where(wanted func(backup.Snapshot) bool) catalog {
 	return slices.DeleteFunc(slices.Clone(c), func(s backup.Snapshot) bool { return !wanted(s) })
 }
 
-func (c catalog) of(owners ...string) catalog {
+func (c catalog) ownedBy(owners ...string) catalog {
 	return c.where(func(s backup.Snapshot) bool { return slices.Contains(owners, s.Owner) })
 }
 
-func (c catalog) from(origin string) catalog {
+func (c catalog) fromOrigin(origin string) catalog {
 	return c.where(func(s backup.Snapshot) bool { return s.Origin == origin })
 }
 
@@ -36,7 +36,7 @@ func (c catalog) from(origin string) catalog {
 func (c catalog) byOrigin() (all []catalog) {
 	for _, s := range c {
 		if !slices.ContainsFunc(all, func(one catalog) bool { return one[0].Origin == s.Origin }) {
-			all = append(all, c.from(s.Origin))
+			all = append(all, c.fromOrigin(s.Origin))
 		}
 	}
 	return all
@@ -44,7 +44,7 @@ func (c catalog) byOrigin() (all []catalog) {
 
 // choose returns the backup with the given ID among the backups of the owners. id may also be Latest. localOrigin is this server's origin.
 func (c catalog) choose(id, localOrigin string, owners ...string) (backup.Snapshot, error) {
-	own := c.of(owners...)
+	own := c.ownedBy(owners...)
 	switch {
 	case len(own) == 0:
 		return backup.Snapshot{}, validationError("the repository has no complete backup of %q, only of %q. Check repository and the name. "+
@@ -55,7 +55,7 @@ func (c catalog) choose(id, localOrigin string, owners ...string) (backup.Snapsh
 
 	var choices []string
 	for _, s := range own {
-		if strings.HasPrefix(id, s.ID) {
+		if strings.HasPrefix(id, s.ID) { // s.ID is a short ID, and the user may have written the full one
 			return s, nil
 		}
 		choices = append(choices, fmt.Sprintf("%s (%s)", s.ID, backup.When(s.Time)))
@@ -85,13 +85,14 @@ func (c catalog) latest(localOrigin string) (backup.Snapshot, error) {
 	newest := c[0]
 	origins := c.byOrigin() // backups without tags may come from any server, so they count as a separate origin
 	reason := fmt.Sprintf("several servers or projects have backed up %q, for example after a trial of the recovery. ", newest.Owner)
-	beforeLoss, lost := newest.FullerIn(c)
+	beforeLoss, lost := newest.FullerIn(c) // the last backup before a loss of most of the data, if newest records such a loss
 	switch {
 	case lost:
 		reason = fmt.Sprintf("the newest backup of %q has lost most of its data. The last one before that is:\n\n- %s: %s, %s\n\n",
 			newest.Owner, beforeLoss.ID, backup.When(beforeLoss.Time), describeSize(beforeLoss))
 	case newest.Unverified:
 		reason = fmt.Sprintf("the newest backup of %q has lost the tag that shows that it is complete. ", newest.Owner)
+	// There is one origin, or this server has been the only one to make backups for a long time. origins[1][0] is the newest backup of any other origin.
 	case len(origins) == 1, newest.Origin == localOrigin && newest.Time.Sub(origins[1][0].Time) >= soleOriginPeriod:
 		return newest, nil
 	}

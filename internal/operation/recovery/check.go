@@ -27,7 +27,7 @@ const notCoveredTitle = "Not in the backup"
 
 // Check returns the errors that would keep the group from being backed up, and warnings that describe what the apply will restore. It changes nothing.
 func (j *Job) Check(ctx context.Context) ([]inventory.Problem, error) {
-	if j.To == "" {
+	if j.To == "" { // the group has no backups
 		return nil, nil
 	}
 	if err := j.read(ctx); err != nil {
@@ -37,7 +37,8 @@ func (j *Job) Check(ctx context.Context) ([]inventory.Problem, error) {
 	all, err := j.coverageProblems(ctx)
 	if err == nil && (j.Drills || j.FirstDrill) {
 		var more []inventory.Problem
-		more, err = j.drillSandbox("").Check(ctx)
+		const noPool = "" // a check creates no volume
+		more, err = j.drillSandbox(noPool).Check(ctx)
 		all = append(all, more...)
 	}
 	if j.Drills {
@@ -59,7 +60,7 @@ func (j *Job) previewRestore(ctx context.Context) []inventory.Problem {
 		return []inventory.Problem{{WarningTitle: "Update will fail", Err: err}}
 	}
 
-	if j.Restores() && !s.serves && len(j.Folders) > 0 {
+	if j.Restores() && !s.isServing && len(j.Folders) > 0 {
 		all = append(all, inventory.Warning("Folders will be restored", "the apply can restore the files that are missing in %s, and overwrites none. "+
 			"Mount their disks first", inventory.Joined(j.Folders)))
 	}
@@ -69,8 +70,8 @@ func (j *Job) previewRestore(ctx context.Context) []inventory.Problem {
 // previewVolumeRestore describes from which backup the volumes will be restored, for restore_point or for backup.restore.
 func (j *Job) previewVolumeRestore(ctx context.Context, s groupState) ([]inventory.Problem, error) {
 	id := j.restorePointBackupID()
-	switch _, agentErr := j.agents.On(""); {
-	case j.Restore == None && !s.serves && len(s.missing) > 0:
+	switch _, agentErr := j.agents.On(anyNode); { // without a running agent, the repository can't be read
+	case j.Restore == None && !s.isServing && len(s.missingVolumes) > 0:
 		return []inventory.Problem{s.emptyStartWarning()}, nil
 	case agentErr != nil && id != "":
 		return []inventory.Problem{deferredLookupWarning(id)}, nil
@@ -78,26 +79,27 @@ func (j *Job) previewVolumeRestore(ctx context.Context, s groupState) ([]invento
 		return []inventory.Problem{deferredLookupWarning(j.Restore)}, nil
 	case agentErr != nil:
 		return nil, nil
-	case id != "":
-		f, err := j.openReturnTarget(ctx, id)
+	case id != "": // restore_point names a backup
+		opened, err := j.openReturnTarget(ctx, id)
 		if err != nil {
 			return nil, err
 		}
 		folders := ""
-		if len(f.Folders) > 0 {
+		if len(opened.Folders) > 0 {
 			folders = ". The folders of the server stay as they are"
 		}
 		return []inventory.Problem{inventory.Warning("Data will be restored", "the data returns to %s%s. The download comes before the downtime. "+
-			"The present data first becomes a restore point, so that you can undo this%s", f, f.exclusionsClause(), folders+j.describeAdoptedSince(f))}, nil
+			"The present data first becomes a restore point, so that you can undo this%s",
+			opened, opened.exclusionsClause(), folders+j.describeAdoptedSince(opened))}, nil
 	}
 
-	f, err := j.selectBackup(ctx, s)
-	if f == nil || err != nil {
+	opened, err := j.selectBackup(ctx, s)
+	if opened == nil || err != nil {
 		return nil, err
 	}
-	all := s.restoreWarnings(f, planTitles)
-	if j.LostData {
-		age := strings.TrimSpace(humanize.RelTime(f.Time, j.Engine.Clock.Now(), "", ""))
+	all := s.restoreWarnings(opened, planTitles)
+	if j.LostData { // the node with the data is lost, so add the backup's age to the first warning, which names the backup
+		age := strings.TrimSpace(humanize.RelTime(opened.Time, j.Engine.Clock.Now(), "", "")) // without a suffix such as "ago"
 		all[0].Err = fmt.Errorf("%w. The backup's age is %s, and it lacks all that was written since", all[0].Err, strings.Replace(age, "now", "0 seconds", 1))
 	}
 	return all, nil
@@ -117,7 +119,7 @@ func (j *Job) coverageProblems(ctx context.Context) ([]inventory.Problem, error)
 
 	nameConflict := j.checkNameConflict(project, j.owner(), first.App.Owner)
 	rejection := cmp.Or(j.checkArchive(), nameConflict)
-	if class, _ := plan.ClassOf(kind, first.App); class.Rolls() {
+	if class, _ := plan.ClassOf(kind, first.App); class.Rolls() { // the App's instances form a cluster
 		rejection = cmp.Or(j.checkCluster(), rejection)
 	}
 	switch {
@@ -159,12 +161,12 @@ func (j *Job) poolProblems(ctx context.Context, project inventory.Project) ([]in
 	host, _ := j.Engine.HostLike(ctx, j.Wants) // the rollout reports this error
 	var used []string
 	for _, v := range j.live.Volumes {
-		if !j.owns(v.Identity()) || !j.Excludes(v.Config[app.KeyVolume]) {
+		if !j.ownsVolume(v.Identity()) || !j.Excludes(v.Config[app.KeyVolume]) {
 			used = append(used, v.Pool)
 		}
 	}
-	for _, w := range j.groupState().missing {
-		used = append(used, cmp.Or(w.pool, host.Root()["pool"]))
+	for _, desired := range j.groupState().missingVolumes {
+		used = append(used, cmp.Or(desired.pool, host.Root()["pool"]))
 	}
 
 	pools, err := fleet.Pools(ctx, j.Engine.Incus, append(project.Pools(), used...)...)
@@ -179,14 +181,14 @@ func (j *Job) poolProblems(ctx context.Context, project inventory.Project) ([]in
 // checkPool rejects a pool in which the group's volumes can't be snapshotted at a single point in time.
 func (j *Job) checkPool(pool fleet.Pool) []inventory.Problem {
 	first := j.Wants[0]
-	willSpread := first.Node == "" && len(first.ReplicaList()) > 1 && len(first.App.Volumes) > 0
+	willSpread := first.Node == "" && len(first.ReplicaList()) > 1 && len(first.App.Volumes) > 0 // replicas with volumes, not pinned to a node
 	spread := len(j.live.Nodes()) > 1 || willSpread
 
 	switch {
-	case j.source != nil && pool.Driver == "dir":
+	case j.clusterSource != nil && pool.Driver == "dir":
 		return []inventory.Problem{inventory.Refusal("pool %q has the driver dir, which can't take a snapshot of a running member at one moment. "+
 			"Put the volume of a cluster into a pool with btrfs, ZFS or LVM", pool.Name)}
-	case j.source != nil: // the backup of a cluster needs only one member's volume, so the cases below don't apply
+	case j.clusterSource != nil: // the backup of a cluster needs only one member's volume, so the cases below don't apply
 	case pool.Driver == "dir" && j.MaxPause == 0:
 		return []inventory.Problem{inventory.Refusal("pool %q has the driver dir, so each backup freezes the instances while it copies all their data. "+
 			"To accept that, set backup.max_pause, such as \"10m\". On btrfs, ZFS and LVM, the pause takes seconds", pool.Name)}
@@ -205,37 +207,39 @@ func (j *Job) uncoveredDataWarnings(project inventory.Project) []inventory.Probl
 	for _, want := range j.Wants {
 		devices := maps.Clone(want.App.Devices)
 		maps.DeleteFunc(devices, func(_ string, device map[string]string) bool {
-			return app.IsHostPath(device) && j.FolderOf(device["source"]) != ""
+			return app.IsHostPath(device) && j.FolderOf(device["source"]) != "" // backup.folders covers the path
 		})
-		outside = append(outside, app.DataDisks(devices)...)
+		outside = append(outside, app.DataDisks(devices)...) // the writable disks; the loop below adds the read-only folders
 		for _, device := range devices {
 			if _, isData := app.ServerData(device); isData && app.IsTrue(device["readonly"]) {
 				outside = append(outside, "folder "+device["source"]+" of the host")
 			}
 		}
 		for _, share := range want.App.Container.Options.Shares {
-			if !j.HasShare(share.String()) || j.FolderOf(share.String()) == "" {
+			if isFullyCovered := j.HasShare(share.String()) && j.FolderOf(share.String()) != ""; !isFullyCovered {
 				outside = append(outside, "the share "+share.String())
 			}
 		}
 		for _, v := range want.App.Volumes {
-			if v.Existing != "" {
+			if v.Existing != "" { // the provider doesn't manage the volume
 				outside = append(outside, "volume "+v.Existing)
 			}
 		}
 	}
 
 	// Disks of the upstreams with restore = true, other than their managed volumes.
-	for _, raw := range (inventory.Project{Instances: j.live.Instances}).OfApp(j.Wants[0].App.Owned()...) {
+	restoredUpstreams := j.Wants[0].App.Owned()
+	for _, raw := range (inventory.Project{Instances: j.live.Instances}).OfApp(restoredUpstreams...) {
 		outside = append(outside, slices.DeleteFunc(app.DataDisks(raw.Devices), func(disk string) bool {
 			return slices.ContainsFunc(j.live.Volumes, func(v volume.Stored) bool { return disk == "volume "+v.Name })
 		})...)
 	}
 
 	// Upstreams whose data is neither in this backup nor in a backup of their own.
-	for _, raw := range project.OfApp(j.Wants[0].App.Named()...) {
+	allUpstreams := j.Wants[0].App.Named()
+	for _, raw := range project.OfApp(allUpstreams...) {
 		a, name := j.Wants[0].App, raw.Config[app.KeyApp]
-		mayRestore := a.Owner == "" && j.source == nil // a restored cluster doesn't need the data of its upstreams
+		mayRestore := a.Owner == "" && j.clusterSource == nil // not a stack's service, and not a cluster, whose restore doesn't need the data of upstreams
 		if mayRestore && !a.Restore[name] && app.HasDataDisk(raw.Devices) && app.BackupOf(raw.Config).To == "" {
 			outside = append(outside, fmt.Sprintf("the data of upstream App %q (set restore = true)", name))
 		}
@@ -246,7 +250,7 @@ func (j *Job) uncoveredDataWarnings(project inventory.Project) []inventory.Probl
 		return []inventory.Problem{inventory.Warning(notCoveredTitle,
 			"a backup has only backup.folders, and the volumes that the provider creates. It lacks %s",
 			strings.Join(slices.Compact(slices.Sorted(slices.Values(outside))), ", ")).As(app.Once)}
-	case len(j.desiredVolumes())+len(j.Wants[0].App.Owned())+len(j.Folders) == 0:
+	case len(j.desiredVolumes())+len(restoredUpstreams)+len(j.Folders) == 0:
 		note := inventory.Warning(notCoveredTitle, "it has no volumes, so its backups have no data. Root disks are not backed up")
 		return []inventory.Problem{note.As(app.Once)}
 	}

@@ -45,7 +45,7 @@ func TestWhichPoolCanBeBackedUp(t *testing.T) {
 		j.Wants[0].Node = c.node
 		j.live.Volumes = c.stored
 		j.MaxPause = c.maxPause
-		j.source = c.source
+		j.clusterSource = c.source
 		if err := inventory.Errors(j.checkPool(c.pool)); (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%s: got %v", c.what, err)
 		}

@@ -17,8 +17,8 @@ import (
 // This file handles Apps whose replicas form a cluster, such as PostgreSQL. The backup of a cluster holds the data volume of one member, called the
 // seed. A restore gives the seed to the first replica, and the rollout forms a new cluster from it.
 
-// archiveSetting returns the name of the setting with which the App writes to an external archive, or "" if it writes to none; see
-// renderer.Source.Archive. A single server can have an archive too.
+// archiveSetting returns the name of the setting with which the App writes to an external archive, such as that of PostgreSQL's write-ahead log,
+// or "" if it writes to none. Two clusters must never write to the same archive. An App with a single server can have an archive too.
 func (j *Job) archiveSetting() string {
 	kind, _ := j.Engine.Types.Get(j.Wants[0].App.Type)
 	if seeder, ok := kind.(renderer.Seeder); ok {
@@ -29,16 +29,16 @@ func (j *Job) archiveSetting() string {
 
 // checkCluster returns an error if the cluster could not be restored from its backups.
 func (j *Job) checkCluster() error {
-	if j.source == nil {
+	if j.clusterSource == nil { // the App's type can't back up its cluster
 		return validationError("its instances form a cluster, which a pause would disturb and which snapshots can't restore. " +
 			"Remove backup. Let the software write a dump to a volume of another App, and back that up")
 	}
-	return j.checkClusterCoverage(j.source.Volume, j.Wants[0].App.Volumes)
+	return j.checkClusterCoverage(j.clusterSource.Volume, j.Wants[0].App.Volumes)
 }
 
 // checkArchive rejects the creation of a copy (backup.from) that would write into the archive of the original App.
 func (j *Job) checkArchive() error {
-	if j.archiveSetting() != "" && j.From != "" && j.Restores() && !j.serves() {
+	if j.archiveSetting() != "" && j.From != "" && j.Restores() && !j.isServing() {
 		return validationError("a copy with backup.from would write into the archive of the original, because it has %s. "+
 			"Create it without that setting, and then give it an archive of its own", j.archiveSetting())
 	}
@@ -46,13 +46,14 @@ func (j *Job) checkArchive() error {
 }
 
 // checkSeed rejects the backup of a cluster if the App is configured as a plain server that can't start on that data.
-func (j *Job) checkSeed(f *openedBackup) error {
+func (j *Job) checkSeed(opened *openedBackup) error {
 	a := j.Wants[0].App
 	kind, _ := j.Engine.Types.Get(a.Type)
 	seeder, ok := kind.(renderer.Seeder)
-	if ok && seeder.Source(a).Path == "" && slices.ContainsFunc(f.Volumes, func(v backup.Volume) bool { return v.Seed }) {
+	cannotStartFromSeed := ok && seeder.Source(a).Path == ""
+	if cannotStartFromSeed && slices.ContainsFunc(opened.Volumes, func(v backup.Volume) bool { return v.Seed }) {
 		return validationError("%s has the data of a cluster, on which a plain server can't start. Restore it with the image and the upstreams of that time. "+
-			"One replica is enough", f)
+			"One replica is enough", opened)
 	}
 	return nil
 }
@@ -60,7 +61,7 @@ func (j *Job) checkSeed(f *openedBackup) error {
 // checkAgentsSupportClusters rejects backup agents from an earlier release, which would freeze all members of a cluster. A plan skips this check,
 // because the same apply may replace the agents first.
 func (j *Job) checkAgentsSupportClusters(ctx context.Context) error {
-	if j.source == nil {
+	if j.clusterSource == nil {
 		return nil
 	}
 
@@ -80,7 +81,8 @@ func (j *Job) checkAgentsSupportClusters(ctx context.Context) error {
 
 // archiveWarnings warns that a restored App would write a second history into its archive, starting from an earlier point.
 func (j *Job) archiveWarnings() []inventory.Problem {
-	restores := j.Wants[0].GoesBackTo(j.Wants[0].Prior.App) != "" || (j.Restores() && !j.serves())
+	returnsToRestorePoint := j.Wants[0].GoesBackTo(j.Wants[0].Prior.App) != ""
+	restores := returnsToRestorePoint || (j.Restores() && !j.isServing())
 	if !restores || j.archiveSetting() == "" {
 		return nil
 	}
@@ -89,22 +91,22 @@ func (j *Job) archiveWarnings() []inventory.Problem {
 }
 
 // createClusterRestorePoint downloads the seed of a backup as a restore point of the cluster, unless an earlier apply has done so.
-func (j *Job) createClusterRestorePoint(ctx context.Context, f *openedBackup) error {
-	p := j.pointOf(f)
+func (j *Job) createClusterRestorePoint(ctx context.Context, opened *openedBackup) error {
+	p := j.pointOf(opened)
 	existing, err := j.Engine.Points().OfCluster(ctx, j.owner())
 	if err != nil || slices.ContainsFunc(existing, func(have restore.Point) bool { return have.Name == p.Name }) {
 		return err
 	}
 
-	volumes, err := j.planVolumes(ctx, f)
+	volumes, err := j.planVolumes(ctx, opened)
 	if err != nil {
 		return err
 	}
 
-	folder := f.Volumes[0].Folder
+	folder := opened.Volumes[0].Folder // the seed is the only volume; a backup stores each volume as a folder
 	seed := volume.SeedFor(volumes[folder], p.Name, p.SeedTag())
-	seed.Config[app.KeyDownload] = j.owner()
-	return j.fillVolumes(ctx, f, map[string]volume.Partial{folder: seed})
+	seed.Config[app.KeyDownload] = j.owner() // marks the volume for deletion after a successful apply
+	return j.fillVolumes(ctx, opened, map[string]volume.Partial{folder: seed})
 }
 
 // spaceForNewCluster returns the bytes needed in each pool for a return to a backup. Each member of the new cluster gets a copy of the seed while the

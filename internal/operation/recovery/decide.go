@@ -19,31 +19,32 @@ import (
 // groupState holds a group's backup policy and its state on the server.
 type groupState struct {
 	Policy
-	owner  string
-	origin string // identifies this server and project in backups; empty if no agent is running
-	serves bool   // the group has active instances
+	owner       string
+	localOrigin string // identifies this server and project in backups; empty if no agent is running
+	isServing   bool   // the group has active instances
 
 	// dataVolumes hold the group's data: its own volumes, and the volumes of upstreams with which it has already run.
 	dataVolumes []volume.Stored
-	// freshUpstreamVolumes belong to upstreams that Terraform has created before the group, and with which the group has not run yet.
+	// freshUpstreamVolumes belong to upstreams that Terraform has created before the group, and with which the group has not run yet. They only hold
+	// initial data, which a restore may replace.
 	freshUpstreamVolumes []volume.Stored
 	// restoringVolumes were restored by an earlier apply, and no apply has succeeded since.
 	restoringVolumes []volume.Stored
-	// missing lists the configured volumes that don't exist, except those that are excluded from backups.
-	missing []desiredVolume
+	// missingVolumes lists the configured volumes that don't exist, except those that are excluded from backups.
+	missingVolumes []desiredVolume
 
-	// configured lists all volumes in the configuration.
-	configured []desiredVolume
+	// configuredVolumes lists all volumes in the configuration.
+	configuredVolumes []desiredVolume
 }
 
-func (s groupState) lacksData() bool { return len(s.missing)+len(s.freshUpstreamVolumes) > 0 }
+func (s groupState) lacksData() bool { return len(s.missingVolumes)+len(s.freshUpstreamVolumes) > 0 }
 
 // reasonNotToRestore explains why no value of backup.restore would restore anything. It returns "" if a restore is possible.
 func (s groupState) reasonNotToRestore() string {
 	switch {
-	case s.serves:
+	case s.isServing:
 		return "its instances exist"
-	case len(s.restoringVolumes) > 0, len(s.Folders) > 0:
+	case len(s.restoringVolumes) > 0, len(s.Folders) > 0: // an interrupted restore continues, and folders are restored even if the volumes exist
 		return ""
 	case len(s.dataVolumes) > 0:
 		return "the server has the volumes " + describeVolumes(s.dataVolumes)
@@ -53,10 +54,11 @@ func (s groupState) reasonNotToRestore() string {
 	return ""
 }
 
-// needsBackupList reports whether the decision depends on the backups in the repository. If it doesn't, no volume is restored.
+// needsBackupList reports whether the decision depends on the backups in the repository. If it doesn't, no volume is restored. The list is needed even
+// if backup.restore is not set, so that a group doesn't start empty by mistake.
 func (s groupState) needsBackupList() (bool, error) {
 	switch {
-	case s.serves, !s.lacksData() && len(s.restoringVolumes) == 0:
+	case s.isServing, !s.lacksData() && len(s.restoringVolumes) == 0: // there is nothing to restore
 		return false, nil
 	case s.Restore == None && s.lacksData() && len(s.restoringVolumes) > 0:
 		return false, validationError("an earlier apply has restored only a part of its data. Set backup.restore = %q, or delete the volumes %s",
@@ -69,7 +71,7 @@ func (s groupState) needsBackupList() (bool, error) {
 func (s groupState) choose(c catalog) (*backup.Snapshot, error) {
 	id := cmp.Or(s.Restore, Latest)
 	from := cmp.Or(s.From, s.owner)
-	own := c.of(s.owner)
+	own := c.ownedBy(s.owner)
 	switch {
 	case len(s.restoringVolumes) > 0: // an interrupted restore must continue with the same backup
 		if begun := s.restoringVolumes[0].Config[app.KeyRestoring]; id == Latest {
@@ -83,13 +85,13 @@ func (s groupState) choose(c catalog) (*backup.Snapshot, error) {
 	case len(own) > 0 && len(s.dataVolumes) > 0:
 		// The group has data, so this backup is never restored. It only shows whether a missing volume used to have data. Prefer the newest backup from
 		// this server.
-		return &slices.Concat(own.from(s.origin), own)[0], nil
-	case len(own) > 0 && from != s.owner && id == Latest:
+		return &slices.Concat(own.fromOrigin(s.localOrigin), own)[0], nil
+	case len(own) > 0 && from != s.owner && id == Latest: // Latest could mean the group's own backup or that of backup.from
 		return nil, validationError("the repository has backups of both %q and %q. Remove backup.from, or set backup.restore to the ID of a backup",
 			s.owner, from)
 	}
 
-	chosen, err := c.choose(id, s.origin, from)
+	chosen, err := c.choose(id, s.localOrigin, from)
 	if err != nil {
 		return nil, err
 	}
@@ -98,41 +100,42 @@ func (s groupState) choose(c catalog) (*backup.Snapshot, error) {
 
 // shouldRestore reports whether the group's volumes are restored from the chosen backup. It returns an error if the user has to decide, for example
 // because the group would start without data that the backup has.
-func (s groupState) shouldRestore(f *openedBackup) (bool, error) {
-	firstNeeded := slices.IndexFunc(f.Volumes, s.needs)
+func (s groupState) shouldRestore(opened *openedBackup) (bool, error) {
+	firstNeeded := slices.IndexFunc(opened.Volumes, s.needsVolume)
 	switch {
-	case len(s.dataVolumes) > 0 && firstNeeded < 0:
+	case len(s.dataVolumes) > 0 && firstNeeded < 0: // the group has data, and the backup has nothing that it lacks
 		return false, nil
-	case len(s.dataVolumes) > 0:
+	case len(s.dataVolumes) > 0: // the group has only a part of its data
 		return false, validationError("the server has the volumes %s, but not the data of %s, which is in %s. Data from two moments may not fit together. "+
 			"To restore all, rename or delete these volumes. To go on without the backup, set backup.restore = %q",
-			describeVolumes(s.dataVolumes), f.Volumes[firstNeeded].Name, f, None)
+			describeVolumes(s.dataVolumes), opened.Volumes[firstNeeded].Name, opened, None)
 	case len(s.restoringVolumes) > 0: // continue the interrupted restore
-	case !s.Restores():
+	case !s.Restores(): // the group has no data, and the user has not chosen whether to restore
 		return false, validationError(
 			"it would start without its data, but the repository has %s. Set backup.restore = %q to restore that, or %q to start empty",
-			f, Latest, None)
-	case s.folderAdoptedSince(f) != "":
+			opened, Latest, None)
+	case s.folderAdoptedSince(opened) != "":
 		return false, validationError("%s has %s as a folder, and no volume in its place. Restore it without adopt_folders, and with that path in "+
 			"backup.folders. Then adopt the folder again. If the folder still has its files, backup.restore = %q copies these",
-			f, s.folderAdoptedSince(f), None)
-	case len(f.Volumes) == 0 && len(f.Folders) > 0: // all volumes were added after the backup
+			opened, s.folderAdoptedSince(opened), None)
+	case len(opened.Volumes) == 0 && len(opened.Folders) > 0: // all volumes were added after the backup
 		return false, nil
 	case firstNeeded < 0:
-		return false, validationError("%s has none of its volumes. Use the configuration of that time", f)
+		return false, validationError("%s has none of its volumes. Use the configuration of that time", opened)
 	}
 	return true, nil
 }
 
 // folderAdoptedSince returns the path of a server folder in the backup that has since been replaced by a volume (see adopt_folders), if that volume is
 // missing and nothing would restore the folder's files. It returns "" if there is no such folder.
-func (s groupState) folderAdoptedSince(f *openedBackup) string {
-	for _, w := range s.missing {
-		if w.Common == nil || slices.ContainsFunc(f.Volumes, func(v backup.Volume) bool { return w.matches(v.Identity) }) {
+func (s groupState) folderAdoptedSince(opened *openedBackup) string {
+	for _, desired := range s.missingVolumes {
+		// Only a volume of a stack (Common) can replace a folder, and it needs the folder only if the backup lacks the volume.
+		if desired.Common == nil || slices.ContainsFunc(opened.Volumes, func(v backup.Volume) bool { return desired.matches(v.Identity) }) {
 			continue
 		}
-		for _, folder := range f.Folders {
-			overlaps := app.Within(w.Common.Folder, folder.Path) || app.Within(folder.Path, w.Common.Folder)
+		for _, folder := range opened.Folders {
+			overlaps := app.Within(desired.Common.Folder, folder.Path) || app.Within(folder.Path, desired.Common.Folder)
 			if overlaps && !folder.Empty && !slices.Contains(s.Folders, folder.Path) {
 				return folder.Path
 			}
@@ -141,9 +144,9 @@ func (s groupState) folderAdoptedSince(f *openedBackup) string {
 	return ""
 }
 
-// needs reports whether a volume of a backup has data that the server lacks.
-func (s groupState) needs(v backup.Volume) bool {
-	return isDesired(s.missing, v) || findCounterpart(s.freshUpstreamVolumes, v) != nil
+// needsVolume reports whether a volume of a backup has data that the server lacks.
+func (s groupState) needsVolume(v backup.Volume) bool {
+	return hasMatch(s.missingVolumes, v) || findCounterpart(s.freshUpstreamVolumes, v) != nil
 }
 
 // findCounterpart returns the volume in all that corresponds to a volume of a backup, or nil if there is none.

@@ -19,11 +19,11 @@ import (
 func (p Policy) checkClusterCoverage(dataVolume string, volumes []renderer.Volume) error {
 	for _, v := range volumes {
 		switch isData := v.Name == dataVolume; {
-		case isData && (v.Shared || v.Existing != ""):
+		case isData && (v.Shared || v.Existing != ""): // an existing volume is one that the provider doesn't manage, and never backs up
 			return validationError("the members of a cluster need volumes of their own for a backup, but volume %q is shared or existing", v.Name)
-		case isData && (p.Excludes(v.Name) || len(p.ExcludedIn(v.Name)) > 0 || p.ExcludeCaches):
+		case isData && (p.Excludes(v.Name) || len(p.ExcludedIn(v.Name)) > 0 || p.ExcludeCaches): // all or a part of the data is excluded
 			return validationError("a cluster can't start on a part of volume %q. Remove it from backup.exclude, and remove backup.exclude_caches", v.Name)
-		case !isData && v.Existing == "" && !p.Excludes(v.Name):
+		case !isData && v.Existing == "" && !p.Excludes(v.Name): // a second volume would be backed up
 			return validationError("the backup of a cluster has only the volume with its data, because two snapshots of a running member would not fit "+
 				"together. Add %q to backup.exclude, or remove that volume", v.Name)
 		}
@@ -44,6 +44,7 @@ func (p Policy) checkClusterCoverage(dataVolume string, volumes []renderer.Volum
 // a cluster, which gets only the seed. A single server can also start from the backup of a cluster, and a cluster from the backup of a single server.
 func assignSeedVolume(volumes []backup.Volume, want plan.DesiredState, source *app.Source) ([]backup.Volume, error) {
 	if source != nil {
+		// Keep only the data volumes that were mounted at the time of the backup.
 		volumes = slices.DeleteFunc(volumes, func(v backup.Volume) bool { return v.Unused || v.Config[app.KeyVolume] != source.Volume })
 		if len(volumes) > 1 {
 			return nil, validationError("the backup has the volumes of several replicas, but a cluster starts from one. Restore it with the type of that time")
@@ -52,13 +53,13 @@ func assignSeedVolume(volumes []backup.Volume, want plan.DesiredState, source *a
 
 	replicas := want.ReplicaList()
 	for n, v := range volumes {
-		if (source == nil && !v.Seed) || len(replicas) == 0 {
+		if (source == nil && !v.Seed) || len(replicas) == 0 { // no cluster is involved, or there is no replica to get the seed
 			continue
 		}
 		first := replicas[0].Key
 		name := want.VolumeName(first, renderer.Volume{Name: v.Config[app.KeyVolume]})
 		if source != nil {
-			name = app.VolumeOfGeneration(name, 0)
+			name = app.VolumeOfGeneration(name, 0) // each generation of a member has its own volume, and a new cluster starts with generation 0
 		}
 		volumes[n].Identity = volume.Identity{Name: name, Config: inventory.Patched(v.Config, map[string]string{app.KeyReplica: first})}
 	}

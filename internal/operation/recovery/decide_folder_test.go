@@ -9,7 +9,7 @@ import (
 func TestWhichFolderGetsItsMissingFiles(t *testing.T) {
 	t.Parallel()
 	var (
-		vacant = folderState{vacant: true}
+		vacant = folderState{isVacant: true}
 		marked = folderState{Gap: backup.Gap{Files: 4, Bytes: 301, Missing: 3, MissingBytes: 300}}
 		used   = folderState{Gap: backup.Gap{Files: 4, Bytes: 301, Missing: 1, MissingBytes: 100}}
 		whole  = folderState{Gap: backup.Gap{Files: 4, Bytes: 301}}
@@ -43,7 +43,7 @@ func TestWhichFolderGetsItsMissingFiles(t *testing.T) {
 		{"a copy beside its original", "missing:db", "n1", used, blog, warnAboutFolder},
 	} {
 		s := onServer(c.server, Policy{Restore: c.restore})
-		if got := s.actionFor(c.folder, c.from, len(s.missing)+len(s.restoringVolumes) > 0); got != c.want {
+		if got := s.actionFor(c.folder, c.from, len(s.missingVolumes)+len(s.restoringVolumes) > 0); got != c.want {
 			t.Errorf("%s: the action is %d, want %d", c.name, got, c.want)
 		}
 	}

@@ -19,11 +19,11 @@ func stored(holder, name string) volume.Stored {
 
 // onServer returns the situation of the App shop on the server "n". Each word is "serves", "folder", or a state and a volume.
 func onServer(words string, p Policy) groupState {
-	s := groupState{Policy: p, owner: "shop", origin: "n"}
+	s := groupState{Policy: p, owner: "shop", localOrigin: "n"}
 	for word := range strings.FieldsSeq(words) {
 		switch state, name, _ := strings.Cut(word, ":"); state {
 		case "serves":
-			s.serves = true
+			s.isServing = true
 		case "folder":
 			s.Folders = []string{"/srv/photos"}
 		case "data":
@@ -35,7 +35,7 @@ func onServer(words string, p Policy) groupState {
 			v.Config[app.KeyRestoring] = "a1"
 			s.restoringVolumes = append(s.restoringVolumes, v)
 		case "missing":
-			s.missing = append(s.missing, desiredVolume{Volume: renderer.Volume{Name: name}, name: "shop-0-" + name, app: "shop", replica: "0"})
+			s.missingVolumes = append(s.missingVolumes, desiredVolume{Volume: renderer.Volume{Name: name}, name: "shop-0-" + name, app: "shop", replica: "0"})
 		}
 	}
 	return s
@@ -43,7 +43,7 @@ func onServer(words string, p Policy) groupState {
 
 // opened returns a backup with the volumes db and media of shop, and the volume rows of its upstream.
 func opened(c catalog, s backup.Snapshot) *openedBackup {
-	f := &openedBackup{snapshot: s, newest: c.of(s.Owner)[0], Manifest: backup.Manifest{Time: s.Time}}
+	f := &openedBackup{snapshot: s, newest: c.ownedBy(s.Owner)[0], Manifest: backup.Manifest{Time: s.Time}}
 	f.Apps = []backup.App{{Name: "shop"}, {Name: "pg", Upstream: "db"}}
 	for _, v := range []volume.Stored{stored("shop", "db"), stored("shop", "media"), stored("pg", "rows")} {
 		f.Volumes = append(f.Volumes, backup.Volume{Identity: v.Identity()})
@@ -163,7 +163,7 @@ func TestChangedRestoreWithoutEffectSaysSo(t *testing.T) {
 func TestEachNoticeOfARecoveryHasItsOwnTitle(t *testing.T) {
 	t.Parallel()
 	c, s := history(t, "shop", "a1 a2"), onServer("missing:db missing:logs fresh:rows fresh:wal", Policy{Restore: "a1"})
-	s.configured = s.missing
+	s.configuredVolumes = s.missingVolumes
 	want := []string{
 		"backup a1 of shop (2026-01-01 03:30:00 UTC, 2.0 KiB). That replaces volume pg-0-rows", "lacks volume shop-0-logs, which starts empty",
 		"volume shop-0-media was in use", "lacks volume pg-0-wal of its upstream", "the newest is a2",
@@ -203,7 +203,7 @@ func TestBackupFromBeforeAnAdoptionNeedsItsFolder(t *testing.T) {
 		}
 		s := onServer("missing:db", Policy{Restore: Latest})
 		common := &renderer.CommonVolume{Owner: "shop", Key: "srv", Folder: one.adopted}
-		s.missing = append(s.missing, desiredVolume{Volume: renderer.Volume{Common: common}})
+		s.missingVolumes = append(s.missingVolumes, desiredVolume{Volume: renderer.Volume{Common: common}})
 		if one.isListed {
 			s.Folders = []string{one.folder.Path}
 		}

@@ -35,16 +35,16 @@ const (
 
 // DrillState returns the state of an owner's drills, or "" if drills are turned off.
 func (p Policy) DrillState(agents backup.Agents, project inventory.Project, owner string, now time.Time) string {
-	good := agents.Statuses()[owner].Good
-	newer := func(raw incus.Instance) bool { return raw.CreatedAt.After(good) }
+	lastBackup := agents.Statuses()[owner].Good
+	isNewerThanBackup := func(raw incus.Instance) bool { return raw.CreatedAt.After(lastBackup) }
 	switch {
 	case p.DrillEvery == 0:
 		return ""
 	case now.Before(agents.LastDrill(owner).Add(p.DrillEvery)):
 		return Passed
-	case agents.FailedDrill(owner).After(good):
+	case agents.FailedDrill(owner).After(lastBackup):
 		return Failed
-	case good.IsZero(), slices.ContainsFunc(project.OfGroup(owner), newer):
+	case lastBackup.IsZero(), slices.ContainsFunc(project.OfGroup(owner), isNewerThanBackup):
 		return Waiting
 	}
 	return Due
@@ -80,19 +80,19 @@ func (j *Job) Drill(ctx context.Context) (app.Warnings, error) {
 
 // runDrill does in a sandbox what an apply of the same configuration would do on an empty server. It tests only backups that this server has made.
 func (j *Job) runDrill(ctx context.Context) error {
-	c, err := j.catalog(ctx, Latest)
+	c, err := j.listBackups(ctx, Latest)
 	if err != nil {
 		return err
 	}
-	own := c.of(j.owner()).from(j.origin()).where(func(s backup.Snapshot) bool { return s.Complete })
+	own := c.ownedBy(j.owner()).fromOrigin(j.localOrigin()).where(func(s backup.Snapshot) bool { return s.Complete })
 	if len(own) == 0 {
 		return errors.New("the repository has no complete backup of it from this server")
 	}
-	f, err := j.open(ctx, c, own[0])
+	opened, err := j.openBackup(ctx, c, own[0]) // the newest
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(j.checkImages(ctx, f), j.checkComplete(f)); err != nil {
+	if err := errors.Join(j.checkImages(ctx, opened), j.checkComplete(opened)); err != nil {
 		return err
 	}
 
@@ -107,10 +107,11 @@ func (j *Job) runDrill(ctx context.Context) error {
 	// Start each App with the build that wrote the backup, and compare its web pages with those recorded in the backup.
 	for n := range box.Wants {
 		want := &box.Wants[n]
-		f.pinBuild(want)
-		saved, _ := f.App(want.App.Name)
+		opened.pinBuild(want)
+		saved, _ := opened.App(want.App.Name)
 		want.Start.Pages = page.Parse(saved.Pages)
 		for _, raw := range (inventory.Project{Instances: j.live.Instances}).OfApp(want.App.Name) {
+			// If the live instance has listened on the image's port, its copy must listen there too.
 			want.Start.Listens = raw.Config[app.KeyUnanswered] == ""
 			if want.Expected.Digest != "" && raw.Config[app.KeyDigest] == want.Expected.Digest {
 				want.Expected.Fingerprint = raw.Config[app.KeyImage] // use the local image, because a drill doesn't test the registry
@@ -119,73 +120,75 @@ func (j *Job) runDrill(ctx context.Context) error {
 	}
 
 	passed, failure := box.Run(ctx, func(ctx context.Context, _ restore.Live, names map[string]string) error {
-		if err := j.fillStandIn(ctx, f, pool); err != nil {
+		// The server folders are restored into a single volume, which stands in for the server's disk.
+		if err := j.fillServerFolders(ctx, opened, pool); err != nil {
 			return err
 		}
-		return j.fillSandbox(ctx, f, names)
+		return j.fillSandbox(ctx, opened, names)
 	})
 	if failure != nil {
-		failure.Doing = "start " + f.String() + " in a sandbox"
+		failure.Doing = "start " + opened.String() + " in a sandbox"
 		failure.Advice = strings.TrimSpace(failure.Advice + j.describeDrillMounts())
 		return failure
 	}
 
-	j.warn("Drill passed", "%s was restored, and was healthy: %s.%s", f, passed.Startups, j.describeDrillMounts())
+	j.warn("Drill passed", "%s was restored, and was healthy: %s.%s", opened, passed.Startups, j.describeDrillMounts())
 	if passed.Doubts != "" {
-		j.warn(page.ChangedTitle, "%s may lack data, because a page differs in its drill. %s. Check what the backup includes.", f, passed.Doubts)
+		j.warn(page.ChangedTitle, "%s may lack data, because a page differs in its drill. %s. Check what the backup includes.", opened, passed.Doubts)
 	}
 	return nil
 }
 
 // checkComplete returns an error if the backup lacks a volume or folder that the group uses. The health checks would not reveal that, because most
 // software is healthy without its data.
-func (j *Job) checkComplete(f *openedBackup) error {
-	if j.source != nil {
-		if len(f.Volumes) == 0 {
-			return fmt.Errorf("%s lacks volume %s", f, j.source.Volume)
+func (j *Job) checkComplete(opened *openedBackup) error {
+	if j.clusterSource != nil { // the backup of a cluster has only the data volume of one member
+		if len(opened.Volumes) == 0 {
+			return fmt.Errorf("%s lacks volume %s", opened, j.clusterSource.Volume)
 		}
 		return nil
 	}
 
 	for _, source := range j.Folders {
-		if f.folder(source) == nil {
-			return fmt.Errorf("%s lacks folder %s", f, source)
+		if opened.folder(source) == nil {
+			return fmt.Errorf("%s lacks folder %s", opened, source)
 		}
 	}
 	for _, live := range j.live.Volumes {
-		excluded := j.owns(live.Identity()) && j.Excludes(live.Config[app.KeyVolume])
-		if !excluded && j.live.Mounts(live) && !slices.ContainsFunc(f.Volumes, func(v backup.Volume) bool { return v.Same(live.Identity()) }) {
-			return fmt.Errorf("%s lacks volume %s", f, live.Name)
+		excluded := j.ownsVolume(live.Identity()) && j.Excludes(live.Config[app.KeyVolume])
+		if !excluded && j.live.Mounts(live) && !slices.ContainsFunc(opened.Volumes, func(v backup.Volume) bool { return v.Same(live.Identity()) }) {
+			return fmt.Errorf("%s lacks volume %s", opened, live.Name)
 		}
 	}
 	return nil
 }
 
 // fillSandbox restores the volumes of a backup into the sandbox. names maps the live names of the stack and its Apps to their names in the sandbox.
-func (j *Job) fillSandbox(ctx context.Context, f *openedBackup, names map[string]string) error {
-	volumes, err := j.planVolumes(ctx, f)
+func (j *Job) fillSandbox(ctx context.Context, opened *openedBackup, names map[string]string) error {
+	volumes, err := j.planVolumes(ctx, opened)
 	if err != nil {
 		return err
 	}
 
-	for _, v := range f.Volumes {
+	for _, v := range opened.Volumes {
 		p := volumes[v.Folder]
-		used := !v.Unused || isDesired(j.desiredVolumes(), v)
+		used := !v.Unused || hasMatch(j.desiredVolumes(), v)
 		if !used || names[v.Holder()] == "" { // nothing mounts the volume, or its service is not in the sandbox
 			delete(volumes, v.Folder)
 			continue
 		}
+		// Give the volume to the sandbox's copy of its owner.
 		sandboxed := volume.Identity{Name: p.Final, Config: p.Config}.For(names[v.Holder()])
 		volumes[v.Folder] = volume.Partial{Location: p.Location, Owner: temporary.SandboxName(j.owner()), Final: sandboxed.Name, Config: sandboxed.Config}
 	}
-	return j.fillThroughAgent(ctx, temporary.SandboxName(j.owner()), f, volumes, func(err error) error { return explainDrillDamage(f, err) })
+	return j.fillThroughAgent(ctx, temporary.SandboxName(j.owner()), opened, volumes, func(err error) error { return explainDrillDamage(opened, err) })
 }
 
 // explainDrillDamage adds an explanation to a backup.DamageError, and returns other errors unchanged. A drill always fails on damage, regardless of
 // backup.accept_damage.
-func explainDrillDamage(f *openedBackup, err error) error {
+func explainDrillDamage(opened *openedBackup, err error) error {
 	if errors.As(err, new(backup.DamageError)) {
-		return fmt.Errorf("%s is damaged in the repository. These files would be incomplete:\n\n%w", f, err)
+		return fmt.Errorf("%s is damaged in the repository. These files would be incomplete:\n\n%w", opened, err)
 	}
 	return err
 }

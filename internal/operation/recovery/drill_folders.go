@@ -29,15 +29,16 @@ func (j *Job) drillMountsLive(source string) bool {
 
 // usesStandIn reports whether a drill mounts the stand-in volume in place of a server path or network share.
 func (j *Job) usesStandIn(source string) bool {
-	_, isData := app.ServerData(map[string]string{"type": "disk", "source": source})
+	_, isData := app.ServerData(map[string]string{"type": "disk", "source": source}) // false for system paths
 	isData = isData || slices.Contains(j.backedUpShares(), source)
-	return (isData || j.FolderOf(source) != "") && !j.drillMountsLive(source)
+	isInBackupFolders := j.FolderOf(source) != ""
+	return (isData || isInBackupFolders) && !j.drillMountsLive(source)
 }
 
 // drillSandbox returns the sandbox for a drill. pool is the storage pool of the stand-in volume.
 func (j *Job) drillSandbox(pool string) sandbox.Sandbox {
 	box := j.Sandbox
-	if j.source != nil && len(j.Wants[0].ReplicaList()) > 0 {
+	if j.clusterSource != nil && len(j.Wants[0].ReplicaList()) > 0 { // the drill of a clustered App starts only one member
 		box.Wants = []plan.Request{singleMemberRequest(j.Wants[0])}
 	}
 
@@ -52,8 +53,8 @@ func (j *Job) drillSandbox(pool string) sandbox.Sandbox {
 	return box
 }
 
-// fillStandIn creates the stand-in volume and restores the backup's folders into it, if the drill mounts that volume anywhere.
-func (j *Job) fillStandIn(ctx context.Context, f *openedBackup, pool string) error {
+// fillServerFolders creates the stand-in volume and restores the backup's folders into it, if the drill mounts that volume anywhere.
+func (j *Job) fillServerFolders(ctx context.Context, opened *openedBackup, pool string) error {
 	if !slices.ContainsFunc(j.mountedSources(), j.usesStandIn) {
 		return nil
 	}
@@ -69,11 +70,12 @@ func (j *Job) fillStandIn(ctx context.Context, f *openedBackup, pool string) err
 
 	name := temporary.SandboxName(j.owner())
 	p := volume.Partial{Location: inventory.Location{Pool: pool, Node: node}, Owner: name, Final: j.standInName()}
-	p.Config = map[string]string{incus.ShiftedKey: "true"}
+	p.Config = map[string]string{incus.ShiftedKey: "true"} // Incus maps the file owners for each instance that mounts the volume
 
 	folders := slices.DeleteFunc(slices.Clone(j.Folders), j.drillMountsLive)
-	if len(folders) > 0 {
-		if err := inventory.Errors(restore.SpaceProblems(ctx, j.Engine.Incus, map[inventory.Location]uint64{p.Location: uint64(f.snapshot.Size)})); err != nil {
+	if len(folders) > 0 { // check that the pool has room, with the size of the whole backup as the estimate
+		needs := map[inventory.Location]uint64{p.Location: uint64(opened.snapshot.Size)}
+		if err := inventory.Errors(restore.SpaceProblems(ctx, j.Engine.Incus, needs)); err != nil {
 			return err
 		}
 	}
@@ -84,11 +86,12 @@ func (j *Job) fillStandIn(ctx context.Context, f *openedBackup, pool string) err
 			return err
 		}
 		for _, source := range folders {
-			t := f.transfer(backup.Transfer{Mount: path.Join(target, "server"), Below: source, Owner: name}, *f.folder(source))
+			// Fetch downloads the files into a staging folder, and Publish moves them to the folder's original path within the volume.
+			t := opened.transfer(backup.Transfer{Mount: path.Join(target, "server"), Below: source, Owner: name}, *opened.folder(source))
 			omitted, err := agent.Fetch(ctx, t)
-			j.warnOmittedMetadata(f, omitted)
+			j.warnOmittedMetadata(opened, omitted)
 			if err != nil {
-				return explainDrillDamage(f, err)
+				return explainDrillDamage(opened, err)
 			}
 			if err := agent.Publish(ctx, t); err != nil {
 				return err

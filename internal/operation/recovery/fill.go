@@ -19,7 +19,7 @@ import (
 )
 
 // This file downloads the volumes of a backup into new Incus volumes. A backup stores each volume as a folder, so the maps of volumes in this file are
-// keyed by the name of that folder.
+// keyed by the name of that folder. A volume.Partial describes a volume that is being filled, and has a temporary name until it is complete.
 
 // partialDownloadOwner returns the volume.Partial.Owner for an owner's unfinished downloads. It differs from the owner's name, so that the cleanup of
 // temporary objects keeps these volumes and a later apply can resume the download. DeleteDownloads deletes them.
@@ -29,17 +29,18 @@ var poolIsFull = regexp.MustCompile(`no space left on device|disk quota exceeded
 
 // fillVolumes downloads a backup into new volumes, which get their final names only when all of them are complete. After a failure, the next call
 // resumes the download.
-func (j *Job) fillVolumes(ctx context.Context, f *openedBackup, volumes map[string]volume.Partial) error {
+func (j *Job) fillVolumes(ctx context.Context, opened *openedBackup, volumes map[string]volume.Partial) error {
 	for folder, p := range volumes {
-		p.Owner, p.Source = partialDownloadOwner(j.owner()), "backup "+f.snapshot.ID
+		p.Owner = partialDownloadOwner(j.owner())
+		p.Source = "backup " + opened.snapshot.ID // a later download from the same source resumes with this volume
 		volumes[folder] = p
 	}
 
-	err := j.fillThroughAgent(ctx, j.owner(), f, volumes, func(err error) error { return j.checkDamage(f, j.collectDamage(err)) })
+	err := j.fillThroughAgent(ctx, j.owner(), opened, volumes, func(err error) error { return j.checkDamage(opened, j.collectDamage(err)) })
 	switch {
 	case err == nil, errors.Is(err, inventory.ErrRefused):
 		return err
-	case j.serves() && poolIsFull.MatchString(err.Error()): // free the space, because the running instances need it
+	case j.isServing() && poolIsFull.MatchString(err.Error()): // free the space, because the running instances need it
 		return errors.Join(err, j.Engine.Volumes(nil).DeletePartials(context.WithoutCancel(ctx), partialDownloadOwner(j.owner())))
 	}
 	return withResumeHint(err)
@@ -52,20 +53,22 @@ func withResumeHint(err error) error {
 
 // fillThroughAgent mounts the volumes in an agent, below a folder with the given name (of the owner or its sandbox), and has the agent fill them.
 // checkResult receives the error of the download and returns the error to report. It is called with nil if there is nothing to download.
-func (j *Job) fillThroughAgent(ctx context.Context, name string, f *openedBackup, volumes map[string]volume.Partial, checkResult func(error) error) error {
+func (j *Job) fillThroughAgent(ctx context.Context, name string, opened *openedBackup, volumes map[string]volume.Partial, checkResult func(error) error) error {
 	all := slices.SortedFunc(maps.Values(volumes), func(a, b volume.Partial) int { return strings.Compare(a.Final, b.Final) })
 	if len(all) == 0 {
 		return checkResult(nil)
 	}
 
 	// The space check is only an estimate, so it must not block a recovery on an empty server.
-	if j.serves() || j.From != "" {
-		if err := j.checkSpace(ctx, f, volumes); err != nil {
+	if j.isServing() || j.From != "" { // the group runs, or is a copy (backup.from) of another group
+		if err := j.checkSpace(ctx, opened, volumes); err != nil {
 			return err
 		}
 	}
 
-	agent, err := j.agents.On(slices.MaxFunc(all, func(a, b volume.Partial) int { return strings.Compare(a.Node, b.Node) }).Node)
+	// Use the agent on the node of the volumes. A volume that is not tied to a node has an empty Node, so the maximum is a real node if there is one.
+	node := slices.MaxFunc(all, func(a, b volume.Partial) int { return strings.Compare(a.Node, b.Node) }).Node
+	agent, err := j.agents.On(node)
 	if err != nil {
 		return err
 	}
@@ -74,58 +77,58 @@ func (j *Job) fillThroughAgent(ctx context.Context, name string, f *openedBackup
 		if err := agent.Mount(ctx, target, volumes); err != nil {
 			return err
 		}
-		j.Engine.Instances().Log(ctx, "restore "+f.String(), app.IsStep())
-		omitted, err := agent.Run(ctx, append([]string{"fill", f.snapshot.ID, f.snapshot.Owner, target}, slices.Sorted(maps.Keys(volumes))...)...)
-		j.warnOmittedMetadata(f, omitted)
+		j.Engine.Instances().Log(ctx, "restore "+opened.String(), app.IsStep())
+		omitted, err := agent.Run(ctx, append([]string{"fill", opened.snapshot.ID, opened.snapshot.Owner, target}, slices.Sorted(maps.Keys(volumes))...)...)
+		j.warnOmittedMetadata(opened, omitted)
 		return checkResult(err)
 	})
 }
 
 // warnOmittedMetadata warns about file metadata that the agent could not restore. list is the agent's output, and is empty if nothing was omitted.
-func (j *Job) warnOmittedMetadata(f *openedBackup, list []byte) {
+func (j *Job) warnOmittedMetadata(opened *openedBackup, list []byte) {
 	if len(list) > 0 {
 		j.warn("Restored without some metadata", "the agent may not restore this of backup %s. The content of the files is not affected:\n\n%s\n"+
-			"If you need it, restore these files with restic, as root on the server.", f.snapshot.ID, list)
+			"If you need it, restore these files with restic, as root on the server.", opened.snapshot.ID, list)
 	}
 }
 
-// collectDamage records the files of a backup.DamageError in j.damage and returns nil, so that one apply downloads as much as it can and reports all
-// damaged files together. It returns any other error unchanged.
+// collectDamage records the files of a backup.DamageError in j.damagedFiles and returns nil, so that one apply downloads as much as it can and reports
+// all damaged files together. It returns any other error unchanged.
 func (j *Job) collectDamage(err error) error {
 	var damage backup.DamageError
 	if !errors.As(err, &damage) {
 		return err
 	}
-	j.damage += strings.TrimSpace(string(damage)) + "\n"
+	j.damagedFiles += strings.TrimSpace(string(damage)) + "\n"
 	return nil
 }
 
 // checkDamage reports and clears the damage that collectDamage has recorded. The damage is an error, or a warning if the user has accepted it with
 // backup.accept_damage. If err is not nil, checkDamage returns err instead.
-func (j *Job) checkDamage(f *openedBackup, err error) error {
-	files := j.damage
-	j.damage = ""
+func (j *Job) checkDamage(opened *openedBackup, err error) error {
+	files := j.damagedFiles
+	j.damagedFiles = ""
 	switch {
 	case err != nil || files == "":
 		return err
-	case !strings.HasPrefix(j.AcceptDamage, f.snapshot.ID):
+	case !strings.HasPrefix(j.AcceptDamage, opened.snapshot.ID): // backup.accept_damage doesn't name this backup
 		return fmt.Errorf("%s is damaged in the repository. All its files are whole, except:\n\n%s\n"+
-			"Choose another backup, or set backup.accept_damage = %q to start with these files incomplete or missing", f, files, f.snapshot.ID)
+			"Choose another backup, or set backup.accept_damage = %q to start with these files incomplete or missing", opened, files, opened.snapshot.ID)
 	}
 	j.warnings = append(j.warnings, app.Warningf("Damaged files were accepted", "these files of %s are missing, "+
-		"or have zeros in place of their damaged parts:\n\n%s\nLook for them in another backup, and remove backup.accept_damage.", f, files))
+		"or have zeros in place of their damaged parts:\n\n%s\nLook for them in another backup, and remove backup.accept_damage.", opened, files))
 	return nil
 }
 
 // checkSpace returns an error if the download, a second copy of the data, could fill up a pool that running instances use.
-func (j *Job) checkSpace(ctx context.Context, f *openedBackup, volumes map[string]volume.Partial) error {
+func (j *Job) checkSpace(ctx context.Context, opened *openedBackup, volumes map[string]volume.Partial) error {
 	pools, err := fleet.Pools(ctx, j.Engine.Incus, inventory.Project{Instances: j.live.Instances}.Pools()...)
 	if err != nil {
 		return err
 	}
 
 	needs := map[inventory.Location]uint64{}
-	for _, v := range f.Volumes {
+	for _, v := range opened.Volumes {
 		p, used := volumes[v.Folder]
 		if !used {
 			continue

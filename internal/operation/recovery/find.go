@@ -29,32 +29,33 @@ type openedBackup struct {
 }
 
 // String describes the backup for messages, with its ID, owner, time and size.
-func (f *openedBackup) String() string {
-	return fmt.Sprintf("backup %s of %s (%s, %s)", f.snapshot.ID, f.snapshot.Owner, backup.When(f.Time), describeSize(f.snapshot))
+func (opened *openedBackup) String() string {
+	return fmt.Sprintf("backup %s of %s (%s, %s)", opened.snapshot.ID, opened.snapshot.Owner, backup.When(opened.Time), describeSize(opened.snapshot))
 }
 
 // exclusionsClause returns a clause that lists what was excluded from the backup, to append to a sentence about it. It returns "" if nothing was
 // excluded.
-func (f *openedBackup) exclusionsClause() string {
-	if len(f.Excluded()) == 0 {
+func (opened *openedBackup) exclusionsClause() string {
+	if len(opened.Excluded()) == 0 {
 		return ""
 	}
-	return ", without what was excluded: " + strings.Join(f.Excluded(), ", ")
+	return ", without what was excluded: " + strings.Join(opened.Excluded(), ", ")
 }
 
 // pinBuild makes a request use the image build that wrote the backup's data, if the request has the same image. It also sets the number of start
-// attempts from the backup's record of the App.
-func (f *openedBackup) pinBuild(want *plan.Request) {
-	saved, _ := f.App(want.App.Name)
+// attempts: a program that needed more than one when the backup was made gets more than one again.
+func (opened *openedBackup) pinBuild(want *plan.Request) {
+	saved, _ := opened.App(want.App.Name)
 	want.Start.Tries = plan.TriesAfter(saved.Retried)
 	if saved.Digest != "" && want.HasImage(saved.Image) {
-		want.Expected.Fingerprint, want.Expected.Digest = "", saved.Digest
+		want.Expected.Fingerprint = "" // forget the Incus image that the plan has chosen
+		want.Expected.Digest = saved.Digest
 	}
 }
 
-// catalog lists the restorable backups. A damaged backup makes the full listing fail, so that the latest backup can't be determined. In that case,
-// catalog still looks up the backup with the given id, unless id is Latest.
-func (j *Job) catalog(ctx context.Context, id string) (catalog, error) {
+// listBackups lists the restorable backups. A damaged backup makes the full listing fail, so that the latest backup can't be determined. In that case,
+// listBackups still looks up the backup with the given id, unless id is Latest.
+func (j *Job) listBackups(ctx context.Context, id string) (catalog, error) {
 	all, err := j.agents.List(ctx)
 	if err != nil && id != Latest {
 		all, err = j.agents.List(ctx, id)
@@ -62,9 +63,9 @@ func (j *Job) catalog(ctx context.Context, id string) (catalog, error) {
 	return slices.DeleteFunc(all, func(s backup.Snapshot) bool { return !s.Complete && !s.Unverified }), err
 }
 
-// origin returns the value that identifies this server and project in backups, or "" if no agent is running.
-func (j *Job) origin() string {
-	agent, err := j.agents.On("")
+// localOrigin returns the value that identifies this server and project in backups, or "" if no agent is running.
+func (j *Job) localOrigin() string {
+	agent, err := j.agents.On(anyNode)
 	if err != nil {
 		return ""
 	}
@@ -74,14 +75,14 @@ func (j *Job) origin() string {
 // validationError returns an error that matches inventory.ErrRefused.
 func validationError(format string, args ...any) error { return inventory.Refusal(format, args...).Err }
 
-// open reads the manifest of a backup, and adapts it to the group's current names.
-func (j *Job) open(ctx context.Context, c catalog, s backup.Snapshot) (*openedBackup, error) {
+// openBackup reads the manifest of a backup, and adapts it to the group's current names.
+func (j *Job) openBackup(ctx context.Context, c catalog, s backup.Snapshot) (*openedBackup, error) {
 	m, err := j.agents.Manifest(ctx, s)
 	if err != nil {
 		return nil, err
 	}
 
-	if j.Unpinned {
+	if j.Unpinned { // backup.pin_images = false: forget the builds that wrote the data
 		for n := range m.Apps {
 			m.Apps[n].Digest = ""
 		}
@@ -93,11 +94,12 @@ func (j *Job) open(ctx context.Context, c catalog, s backup.Snapshot) (*openedBa
 	}
 
 	a := j.Wants[0].App
-	owned := maps.Clone(a.Uses())
-	maps.DeleteFunc(owned, func(_, name string) bool { return !a.Restore[name] })
-	f := &openedBackup{Manifest: m.For(j.owner(), owned), snapshot: s, newest: c.of(s.Owner)[0]}
-	f.Volumes, err = assignSeedVolume(f.Volumes, j.Wants[0].DesiredState, j.source)
-	return f, err
+	restoredUpstreams := maps.Clone(a.Uses()) // keep only those with restore = true
+	maps.DeleteFunc(restoredUpstreams, func(_, name string) bool { return !a.Restore[name] })
+	opened := &openedBackup{Manifest: m.For(j.owner(), restoredUpstreams), snapshot: s, newest: c.ownedBy(s.Owner)[0]}
+	// The backup of a clustered App has the volume of one member, the seed, which goes to the first replica.
+	opened.Volumes, err = assignSeedVolume(opened.Volumes, j.Wants[0].DesiredState, j.clusterSource)
+	return opened, err
 }
 
 // downloadsBuild reports whether a restore would have to download the App's build from its registry: the request is pinned to the build in the backup,
@@ -108,16 +110,16 @@ func (j *Job) downloadsBuild(want plan.Request, saved backup.App) bool {
 }
 
 // checkImages returns an error if the images can't start on the data of a backup.
-func (j *Job) checkImages(ctx context.Context, f *openedBackup) error {
-	if err := cmp.Or(j.checkSeed(f), j.checkVersions(f), j.checkDatabases(ctx, f)); err != nil {
+func (j *Job) checkImages(ctx context.Context, opened *openedBackup) error {
+	if err := cmp.Or(j.checkSeed(opened), j.checkVersions(opened), j.checkDatabases(ctx, opened)); err != nil {
 		return err
 	}
 	for _, want := range j.Wants {
-		saved, _ := f.App(want.App.Name)
+		saved, _ := opened.App(want.App.Name)
 		if j.downloadsBuild(want, saved) && j.isBuildDeleted(ctx, want, saved.Digest) {
 			return validationError("%s has the data of the build %s of %s, which the registry has deleted. To start with the build that the tag has now, "+
 				"set backup.pin_images = false. Or set the image to a tag with the version of that time (%s)",
-				f, saved.Digest, saved.Image, cmp.Or(saved.Version, "unknown"))
+				opened, saved.Digest, saved.Image, cmp.Or(saved.Version, "unknown"))
 		}
 	}
 	return nil
@@ -127,16 +129,16 @@ func (j *Job) checkImages(ctx context.Context, f *openedBackup) error {
 var errIncompatibleDatabase = fmt.Errorf("%w", inventory.ErrRefused)
 
 // checkDatabases returns errIncompatibleDatabase if the tags of the backup's volumes show that an image can't open their data.
-func (j *Job) checkDatabases(ctx context.Context, f *openedBackup) error {
+func (j *Job) checkDatabases(ctx context.Context, opened *openedBackup) error {
 	tags := map[string]map[string]string{}
-	for _, v := range f.Volumes {
+	for _, v := range opened.Volumes {
 		tags[v.Name] = v.Config
 	}
 
 	for _, want := range j.Wants {
-		f.pinBuild(&want)
+		opened.pinBuild(&want)
 		if err := j.Engine.CheckEarlierData(ctx, want, want.Expected.Digest, tags); err != nil {
-			return fmt.Errorf("%w: %s %w", errIncompatibleDatabase, f, err)
+			return fmt.Errorf("%w: %s %w", errIncompatibleDatabase, opened, err)
 		}
 	}
 	return nil
@@ -161,8 +163,8 @@ func (j *Job) isBuildDeleted(ctx context.Context, want plan.Request, digest stri
 
 // checkVersions returns an error if an App's type, such as postgres, can't open the backup's data with the current version. It skips the services of a
 // stack, which are checked by the tags of their volumes.
-func (j *Job) checkVersions(f *openedBackup) error {
-	for _, saved := range f.Apps {
+func (j *Job) checkVersions(opened *openedBackup) error {
+	for _, saved := range opened.Apps {
 		// For an upstream, the current type and version come from its instances instead of the configuration.
 		current := j.Wants[0].App
 		for _, raw := range (inventory.Project{Instances: j.live.Instances}).OfApp(saved.Name) {
@@ -172,12 +174,12 @@ func (j *Job) checkVersions(f *openedBackup) error {
 		}
 
 		kind, err := j.Engine.Types.Get(current.Type)
-		if err != nil || current.Owner != "" || current.Type != saved.Type {
+		if err != nil || current.Owner != "" || current.Type != saved.Type { // only a stack's service has an Owner
 			continue
 		}
-		if step := version.CheckStep(kind.Type().Versions, saved.Version, current.Version); !step.Allowed || step.Upgrade {
+		if step := version.CheckStep(kind.Type().Versions, saved.Version, current.Version); !step.Allowed || step.Upgrade { // a restore doesn't upgrade data
 			return validationError("%s has the data of version %s of App %q, which version %s can't open. Restore it with that version, and then update",
-				f, saved.Version, saved.Name, current.Version)
+				opened, saved.Version, saved.Name, current.Version)
 		}
 	}
 	return nil

@@ -25,18 +25,18 @@ type folderRestore struct {
 	folders []backup.Folder
 }
 
-// chooseFolders returns the folders to restore for a group without instances. f is the backup from which its volumes are restored, or nil.
-func (j *Job) chooseFolders(ctx context.Context, s groupState, f *openedBackup) (r folderRestore, err error) {
-	if s.serves || s.Restore == None || len(j.Folders) == 0 {
+// chooseFolders returns the folders to restore for a group without instances. opened is the backup from which its volumes are restored, or nil.
+func (j *Job) chooseFolders(ctx context.Context, s groupState, opened *openedBackup) (r folderRestore, err error) {
+	if s.isServing || s.Restore == None || len(j.Folders) == 0 {
 		return r, nil
 	}
 	vacant, err := j.vacantFolders(ctx)
 	if err == nil {
-		r, err = j.compareFolders(ctx, s, f, vacant)
+		r, err = j.compareFolders(ctx, s, opened, vacant)
 	}
 
-	mayStart := f == nil && !s.requiresFolderComparison(len(vacant) > 0)
-	if err != nil && mayStart && errors.As(err, new(lookupError)) {
+	mayStartWithoutComparison := opened == nil && !s.requiresFolderComparison(len(vacant) > 0)
+	if err != nil && mayStartWithoutComparison && errors.As(err, new(lookupError)) {
 		j.warn(folderNotRestored, "its folders stay as they are, and were not compared with a backup: %s.", err)
 		return folderRestore{}, nil
 	}
@@ -62,54 +62,54 @@ func (j *Job) vacantFolders(ctx context.Context) (vacant []string, err error) {
 	return vacant, nil
 }
 
-// compareFolders compares each folder with the backup, and collects the folders to restore. If f is nil, it chooses a backup itself.
-func (j *Job) compareFolders(ctx context.Context, s groupState, f *openedBackup, vacant []string) (selected folderRestore, err error) {
-	withVolumes := f != nil
+// compareFolders compares each folder with the backup, and collects the folders to restore. If opened is nil, it chooses a backup itself.
+func (j *Job) compareFolders(ctx context.Context, s groupState, opened *openedBackup, vacant []string) (selected folderRestore, err error) {
+	withVolumes := opened != nil
 	if !withVolumes {
-		f, err = j.selectBackupForFolders(ctx, s)
+		opened, err = j.selectBackupForFolders(ctx, s)
 	}
 	if err != nil {
 		return selected, lookupError{err}
 	}
-	if f == nil {
+	if opened == nil {
 		return selected, nil
 	}
 
-	if slices.Contains(vacant, j.Shared) {
-		if err := checkStorageMatches(f, nil, j.sharedVolumeKeys()); err != nil {
+	if slices.Contains(vacant, j.Shared) { // the stack's folder in shared storage is empty, so check that the backup has its volumes there
+		if err := checkStorageMatches(opened, nil, j.sharedVolumeKeys()); err != nil {
 			return selected, err
 		}
 	}
 
 	for _, source := range j.Folders {
-		folder := f.folder(source)
-		state := folderState{vacant: slices.Contains(vacant, source)}
-		if folder == nil && state.vacant && s.Restores() {
-			if err := j.checkFolderNotInBackup(f, source); err != nil {
+		folder := opened.folder(source)
+		state := folderState{isVacant: slices.Contains(vacant, source)}
+		if folder == nil && state.isVacant && s.Restores() {
+			if err := j.checkFolderNotInBackup(opened, source); err != nil {
 				return selected, err
 			}
 		}
-		if folder == nil || (folder.Empty && !s.Restores()) {
+		if folder == nil || (folder.Empty && !s.Restores()) { // the backup has no files that the folder could lack
 			continue
 		}
 
-		if !state.vacant {
-			state.Gap, err = j.compareWithBackup(ctx, f, *folder)
+		if !state.isVacant {
+			state.Gap, err = j.compareWithBackup(ctx, opened, *folder)
 		}
 		if err != nil {
-			return selected, lookupError{fmt.Errorf("could not compare folder %s with %s: %w", source, f, err)}
+			return selected, lookupError{fmt.Errorf("could not compare folder %s with %s: %w", source, opened, err)}
 		}
 
-		switch s.actionFor(state, f.snapshot, withVolumes) {
+		switch s.actionFor(state, opened.snapshot, withVolumes) {
 		case rejectFolder:
 			return selected, validationError("folder %s %s, but its files are in %s. Mount its disk. Or set backup.restore = %q to restore them, "+
-				"or %q to start without them", source, state.describeLoss(), f, Latest, None)
+				"or %q to start without them", source, state.describeLoss(), opened, Latest, None)
 		case warnAboutFolder:
 			j.warn(folderNotRestored, "%s stays as it is, without %d of the %d files of %s. If you have not deleted them, set backup.restore = %q, "+
-				"and apply with -replace.", source, state.Missing, state.Files, f, f.snapshot.ID)
+				"and apply with -replace.", source, state.Missing, state.Files, opened, opened.snapshot.ID)
 		case restoreFolder:
 			j.warnDifferingFiles(source, state.Gap)
-			selected.from = f
+			selected.from = opened
 			selected.folders = append(selected.folders, *folder)
 		case leaveFolder:
 		}
@@ -119,7 +119,7 @@ func (j *Job) compareFolders(ctx context.Context, s groupState, f *openedBackup,
 
 // describeLoss returns the end of a sentence that starts with the name of a lost folder.
 func (f folderState) describeLoss() string {
-	if f.vacant {
+	if f.isVacant {
 		return "is missing or empty"
 	}
 	return "lacks most of its data"
@@ -127,13 +127,13 @@ func (f folderState) describeLoss() string {
 
 // checkFolderNotInBackup handles a vacant folder that the backup lacks. It returns an error if the backup has files in a folder that is no longer
 // configured, because the path may just have changed. Otherwise it warns that the folder starts empty.
-func (j *Job) checkFolderNotInBackup(f *openedBackup, source string) error {
-	unlisted := slices.IndexFunc(f.Folders, func(one backup.Folder) bool { return !one.Empty && !slices.Contains(j.Folders, one.Path) })
+func (j *Job) checkFolderNotInBackup(opened *openedBackup, source string) error {
+	unlisted := slices.IndexFunc(opened.Folders, func(one backup.Folder) bool { return !one.Empty && !slices.Contains(j.Folders, one.Path) })
 	if unlisted >= 0 {
 		return validationError("%s lacks folder %s, which would start empty, but has the files of %s. Restore with that path in backup.folders and "+
-			"in the mounts, and change the paths afterwards", f, source, f.Folders[unlisted].Path)
+			"in the mounts, and change the paths afterwards", opened, source, opened.Folders[unlisted].Path)
 	}
-	j.warn(folderNotRestored, "backup %s lacks folder %s, which starts empty.", f.snapshot.ID, source)
+	j.warn(folderNotRestored, "backup %s lacks folder %s, which starts empty.", opened.snapshot.ID, source)
 	return nil
 }
 
@@ -146,9 +146,9 @@ func (j *Job) warnDifferingFiles(source string, gap backup.Gap) {
 }
 
 // compareWithBackup has an agent find the files of a folder that are missing or differ from the backup.
-func (j *Job) compareWithBackup(ctx context.Context, f *openedBackup, folder backup.Folder) (gap backup.Gap, err error) {
+func (j *Job) compareWithBackup(ctx context.Context, opened *openedBackup, folder backup.Folder) (gap backup.Gap, err error) {
 	err = j.withFolder(ctx, folder.Path, func(agent backup.Agent, t backup.Transfer) (err error) {
-		gap, err = agent.Compare(ctx, f.transfer(t, folder))
+		gap, err = agent.Compare(ctx, opened.transfer(t, folder))
 		return err
 	})
 	return gap, err
@@ -161,32 +161,33 @@ func (j *Job) warn(title, format string, args ...any) {
 }
 
 // folder returns the backup's entry for a server folder, or nil if the backup lacks the folder.
-func (f *openedBackup) folder(source string) *backup.Folder {
-	if at := slices.IndexFunc(f.Folders, func(one backup.Folder) bool { return one.Path == source }); at >= 0 {
-		return &f.Folders[at]
+func (opened *openedBackup) folder(source string) *backup.Folder {
+	if at := slices.IndexFunc(opened.Folders, func(one backup.Folder) bool { return one.Path == source }); at >= 0 {
+		return &opened.Folders[at]
 	}
 	return nil
 }
 
 // selectBackupForFolders chooses the backup for the folders when no volumes are restored. It ignores the existing volumes in that choice.
 func (j *Job) selectBackupForFolders(ctx context.Context, s groupState) (*openedBackup, error) {
-	c, err := j.catalog(ctx, cmp.Or(j.Restore, Latest))
+	c, err := j.listBackups(ctx, cmp.Or(j.Restore, Latest))
 	if err != nil {
 		return nil, fmt.Errorf("%w\nTo start without a look at the repository, set backup.restore = %q", err, None)
 	}
 
-	survived := len(s.dataVolumes) > 0
+	hasOwnData := len(s.dataVolumes) > 0
 	s.dataVolumes = nil
 	chosen, err := s.choose(c)
 	if chosen == nil {
 		return nil, err
 	}
 
-	f, err := j.open(ctx, c, *chosen)
-	if err != nil || survived || !s.Restores() {
-		return f, err
+	opened, err := j.openBackup(ctx, c, *chosen)
+	// The images must fit the backup only if the group will start on the backup's data.
+	if err != nil || hasOwnData || !s.Restores() {
+		return opened, err
 	}
-	return f, j.checkImages(ctx, f)
+	return opened, j.checkImages(ctx, opened)
 }
 
 // withFolder mounts a server folder in an agent, calls do, and unmounts the folder.
@@ -197,7 +198,8 @@ func (j *Job) withFolder(ctx context.Context, source string, do func(backup.Agen
 	}
 
 	t := backup.Transfer{Mount: path.Join(backup.TargetFolder, j.owner(), backup.FolderName(source)), Owner: j.owner()}
-	if err = agent.MountFolder(ctx, j.sources(), source, t.Mount, false); err == nil {
+	const readOnly = false
+	if err = agent.MountFolder(ctx, j.mountSources(), source, t.Mount, readOnly); err == nil {
 		err = do(agent, t)
 	}
 
@@ -218,9 +220,9 @@ func (j *Job) isVacant(ctx context.Context, source string) (vacant bool, err err
 }
 
 // transfer returns t with a folder of this backup as its source.
-func (f *openedBackup) transfer(t backup.Transfer, folder backup.Folder) backup.Transfer {
-	t.ID = f.snapshot.ID
-	t.From = f.snapshot.Owner
+func (opened *openedBackup) transfer(t backup.Transfer, folder backup.Folder) backup.Transfer {
+	t.ID = opened.snapshot.ID
+	t.From = opened.snapshot.Owner
 	t.Folder = folder.Folder
 	return t
 }
@@ -270,7 +272,7 @@ func (j *Job) createFolder(ctx context.Context, source string) error {
 
 // publishFolders moves the downloaded files into place, unless there is damage that the user has not accepted.
 func (j *Job) publishFolders(ctx context.Context, r folderRestore) error {
-	if err := j.checkDamage(r.from, nil); err != nil {
+	if err := j.checkDamage(r.from, nil); err != nil { // the damaged files that fetchFolders has recorded
 		return withResumeHint(err)
 	}
 	for _, folder := range r.folders {

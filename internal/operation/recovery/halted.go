@@ -23,23 +23,24 @@ type Halted struct {
 	Images map[string]string // the image of each App in the group as the user wrote it, keyed by App name
 }
 
-func (h Halted) owns(raw incus.Instance) bool {
+// ownsInstance reports whether an instance belongs to the group.
+func (h Halted) ownsInstance(raw incus.Instance) bool {
 	_, listed := h.Images[raw.Config[app.KeyApp]]
 	return listed
 }
 
 // Check returns an error if the agents could not back up the group. The remaining checks of Job.Check run when the group is started again.
 func (h Halted) Check(ctx context.Context, e *rollout.Engine, owner string) error {
-	if h.To == "" {
+	if h.To == "" { // the group has no backups
 		return nil
 	}
 	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
-	own := project.Where(h.owns)
+	own := project.Where(h.ownsInstance)
 	if err != nil || len(own) == 0 {
 		return err
 	}
 
-	for _, other := range append([]string{h.Project}, h.AlsoIn...) {
+	for _, other := range append([]string{h.Project}, h.AlsoIn...) { // the projects of backup.to and backup.also_to
 		if other != "" && other != e.Incus.Project() {
 			return validationError("backup names a backup in project %q. Each project needs its own homelabops_backup", other)
 		}
@@ -51,7 +52,7 @@ func (h Halted) Check(ctx context.Context, e *rollout.Engine, owner string) erro
 		if err != nil {
 			return err
 		}
-		if len(agents) == 0 && !slices.Contains(before.Destinations(), name) {
+		if len(agents) == 0 && !slices.Contains(before.Destinations(), name) { // a missing agent is an error only for a new destination
 			return validationError("this project has no homelabops_backup named %q. Refer to its id in backup", name)
 		}
 	}
@@ -65,8 +66,8 @@ func (h Halted) Apply(ctx context.Context, e *rollout.Engine) error {
 		return err
 	}
 
-	shared := sharedFolderOf(project.Where(h.owns))
-	for _, raw := range project.Where(h.owns) {
+	shared := sharedFolderOf(project.Where(h.ownsInstance)) // a stack's folder in shared storage, which its backups always include
+	for _, raw := range project.Where(h.ownsInstance) {
 		have := app.BackupOf(raw.Config)
 		have.Image = cmp.Or(have.Image, h.Images[raw.Config[app.KeyApp]])
 		want := app.BackupTag{Backup: h.WithShared(shared), Image: have.Image}.Text()
@@ -84,7 +85,7 @@ func (h Halted) Warnings(ctx context.Context, e *rollout.Engine) app.Warnings {
 		return nil
 	}
 	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
-	if err != nil || !(restore.Live{Instances: project.Where(h.owns)}).Unsettled() {
+	if err != nil || !(restore.Live{Instances: project.Where(h.ownsInstance)}).Unsettled() {
 		return nil
 	}
 	return app.Warnings{{Title: "No backup until the next start", Text: "an earlier apply was interrupted, so the data may be between two " +
@@ -102,6 +103,7 @@ func EndHalted(ctx context.Context, e *rollout.Engine, a inventory.App) (err err
 	return err
 }
 
+// tagHalted sets app.KeyHaltedBackup on an instance. An empty value removes the tag.
 func tagHalted(ctx context.Context, e *rollout.Engine, instance, description, value string) error {
 	err := retry.WhileTemporary(ctx, e.Clock, func() error {
 		return e.Instances().Tag(ctx, instance, description, map[string]string{app.KeyHaltedBackup: value})

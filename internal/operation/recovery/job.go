@@ -34,6 +34,9 @@ const (
 	None   = "none"
 )
 
+// anyNode makes backup.Agents.On return any running agent.
+const anyNode = ""
+
 // Policy holds the value of the resource's `backup` argument.
 type Policy struct {
 	app.Backup
@@ -65,12 +68,12 @@ type Job struct {
 	sandbox.Sandbox
 	Intent
 
-	agents   backup.Agents
-	live     restore.Live  // the group's existing instances and volumes
-	source   *app.Source   // nil unless the App is a cluster (such as PostgreSQL) that can be backed up
-	restored *openedBackup // the backup that RestoreData has restored, in this apply or an earlier one; nil if none
-	damage   string        // the damaged files that downloads have reported since the last checkDamage
-	warnings app.Warnings
+	agents         backup.Agents
+	live           restore.Live  // the group's existing instances and volumes
+	clusterSource  *app.Source   // how to back up an App whose instances form a cluster, such as PostgreSQL; nil for any other App
+	restoredBackup *openedBackup // the backup that RestoreData has restored, in this apply or an earlier one; nil if none
+	damagedFiles   string        // the damaged files that downloads have reported since the last checkDamage
+	warnings       app.Warnings
 }
 
 // Sentinel errors. The provider uses their texts as titles.
@@ -81,25 +84,25 @@ var (
 
 func (j *Job) owner() string { return rollout.OwnerOf(j.Wants) }
 
-// owns reports whether a volume belongs to the group itself rather than to an upstream. A stack has no upstreams, so it owns every volume, including the
-// per-replica volumes that are tagged with the name of a service.
-func (j *Job) owns(v volume.Identity) bool {
+// ownsVolume reports whether a volume belongs to the group itself rather than to an upstream. A stack has no upstreams, so it owns every volume, including the
+// per-replica volumes, whose tags name a service as their owner.
+func (j *Job) ownsVolume(v volume.Identity) bool {
 	return j.Wants[0].App.IsService() || v.Holder() == j.owner()
 }
 
-// isHolderConfigured reports whether the stack or App that a volume belongs to is in the configuration. It is false for a per-replica volume of a
+// isOwnerConfigured reports whether the stack or App that a volume belongs to is in the configuration. It is false for a per-replica volume of a
 // removed service. Job.live doesn't include such volumes.
-func (j *Job) isHolderConfigured(v volume.Identity) bool {
+func (j *Job) isOwnerConfigured(v volume.Identity) bool {
 	return v.Holder() == j.owner() || slices.ContainsFunc(j.Wants, func(want plan.Request) bool { return want.App.Name == v.Holder() })
 }
 
-// read sets j.source, and loads j.agents and j.live from the server.
+// read sets j.clusterSource, and loads j.agents and j.live from the server.
 func (j *Job) read(ctx context.Context) (err error) {
 	kind, err := j.Engine.Types.Get(j.Wants[0].App.Type)
 	if err != nil {
 		return err
 	}
-	j.source = plan.SourceOf(kind, j.Wants[0].App)
+	j.clusterSource = plan.SourceOf(kind, j.Wants[0].App)
 
 	j.agents, err = backup.FindAgents(ctx, j.Engine.Points(), j.To)
 	if err == nil {
@@ -130,7 +133,7 @@ func (j *Job) failure(kind error, doing string, cause error) error {
 // RestoreData runs before the rollout. It downloads the backup that restore_point names, or else restores the backup that backup.restore selects. Errors
 // contain a *rollout.Failure.
 func (j *Job) RestoreData(ctx context.Context) (app.Warnings, error) {
-	if j.To == "" {
+	if j.To == "" { // the group has no backups
 		return nil, nil
 	}
 
@@ -154,11 +157,11 @@ func (j *Job) validateForApply(ctx context.Context) error {
 		return err
 	}
 
-	if hadAgent := j.serves() && j.Before.To == j.To; len(j.agents) == 0 && !hadAgent {
+	if hadAgent := j.isServing() && j.Before.To == j.To; len(j.agents) == 0 && !hadAgent {
 		return inventory.Refusal("this project has no homelabops_backup named %q. Refer to its id in backup.to", j.To).Err
 	}
 	for _, name := range j.AlsoTo {
-		if j.serves() && slices.Contains(j.Before.Destinations(), name) {
+		if j.isServing() && slices.Contains(j.Before.Destinations(), name) {
 			continue
 		}
 		if agents, err := backup.FindAgents(ctx, j.Engine.Points(), name); err != nil || len(agents) == 0 {
@@ -174,13 +177,13 @@ func (j *Job) validateForApply(ctx context.Context) error {
 }
 
 // Restored reports whether RestoreData has restored the group's data from a backup.
-func (j *Job) Restored() bool { return j.restored != nil }
+func (j *Job) Restored() bool { return j.restoredBackup != nil }
 
 // WithBuild pins a request to the image build that wrote the restored data, because the image's tag may point to a newer build by now. The build is
 // pinned only if the request has the same image as the backup.
 func (j *Job) WithBuild(want plan.Request) plan.Request {
-	if j.restored != nil {
-		j.restored.pinBuild(&want)
+	if j.restoredBackup != nil {
+		j.restoredBackup.pinBuild(&want)
 	}
 	return want
 }
@@ -193,8 +196,9 @@ func (j *Job) Finish(ctx context.Context) app.Warnings {
 
 	ctx, stop := retry.Detached(ctx, retry.OperationTimeout)
 	defer stop()
+	const notRestoring = ""
 	err := retry.WhileTemporary(ctx, j.Engine.Clock, func() error {
-		return errors.Join(j.tagVolumes(ctx, ""), DeleteDownloads(ctx, j.Engine, j.owner()))
+		return errors.Join(j.tagVolumes(ctx, notRestoring), DeleteDownloads(ctx, j.Engine, j.owner()))
 	})
 	if err != nil {
 		return app.Warnings{{Title: "Cleanup incomplete", Text: "could not record the state of its backup: " + err.Error() + "."}}
@@ -208,7 +212,7 @@ func (j *Job) tagVolumes(ctx context.Context, restoring string) error {
 	live, err := j.Engine.ReadLive(ctx, j.Wants)
 	for _, v := range live.Volumes {
 		tags := map[string]string{app.KeyRestoring: restoring}
-		if !j.owns(v.Identity()) {
+		if !j.ownsVolume(v.Identity()) {
 			tags[app.KeyInBackup] = j.owner()
 		}
 		err = errors.Join(err, j.Engine.Volumes(nil).Tag(ctx, v, tags))
@@ -216,10 +220,13 @@ func (j *Job) tagVolumes(ctx context.Context, restoring string) error {
 	return err
 }
 
+// backupPointPrefix starts the name of each restore point that is made from a backup.
+var backupPointPrefix = app.BackupPoint("")
+
 // mayBeDownload reports whether a volume's name could be that of a downloaded backup. The owner can't be told from the name, because a download is named
 // after the volume that it will replace, which may belong to an upstream.
 func mayBeDownload(name string) bool {
-	return volume.IsPartial(name) || strings.Contains(name, "-"+app.BackupPoint(""))
+	return volume.IsPartial(name) || strings.Contains(name, "-"+backupPointPrefix)
 }
 
 // DeleteDownloads deletes the volumes that hold an owner's downloaded backups, including unfinished downloads. It also deletes the snapshots that were
@@ -230,7 +237,8 @@ func DeleteDownloads(ctx context.Context, e *rollout.Engine, owner string) error
 		return v.Config[app.KeyDownload] == owner || volume.IsPartialOf(partialDownloadOwner(owner), v.Name)
 	})
 	for _, v := range all {
-		if at := strings.LastIndex(v.Name, app.BackupPoint("")); at >= 0 && v.Original() != "" {
+		// The name of a download ends with that of its restore point, which is also the name of the snapshot on the live volume (Original).
+		if at := strings.LastIndex(v.Name, backupPointPrefix); at >= 0 && v.Original() != "" {
 			err = errors.Join(err, volumes.DeleteSnapshot(ctx, v.Location, v.Original(), v.Name[at:]))
 		}
 		err = errors.Join(err, volumes.Discard(ctx, v.Location, v.Name))

@@ -94,7 +94,7 @@ func TestToWhichBackupAClusterCanReturn(t *testing.T) {
 		j := jobFor(spec, 3)
 		j.Exclude = []string{c.exclude}
 		if !c.isSingle {
-			j.source = &app.Source{Volume: "data"}
+			j.clusterSource = &app.Source{Volume: "data"}
 		}
 
 		manifest := backup.Manifest{Apps: []backup.App{{Name: "db", Image: "db:old", Version: c.then}}, Volumes: saved}

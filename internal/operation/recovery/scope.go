@@ -31,7 +31,7 @@ func (j *Job) mountedSources() []string {
 
 // checkScope rejects list entries that would have no effect, such as a folder that the group doesn't mount.
 func (j *Job) checkScope(ctx context.Context) error {
-	for _, project := range j.AlsoIn {
+	for _, project := range j.AlsoIn { // the projects of backup.also_to
 		if project != j.Engine.Incus.Project() {
 			return validationError("backup.also_to has a backup in project %q. Each project needs its own homelabops_backup", project)
 		}
@@ -44,7 +44,7 @@ func (j *Job) checkScope(ctx context.Context) error {
 	}
 	for _, folder := range j.Folders {
 		overlaps := func(source string) bool { return app.Within(source, folder) || app.Within(folder, source) }
-		if folder != j.Shared && !slices.ContainsFunc(mounted, overlaps) {
+		if folder != j.Shared && !slices.ContainsFunc(mounted, overlaps) { // the provider itself adds j.Shared, a stack's folder in shared storage
 			return validationError("backup.folders has %s, which it doesn't mount. Its paths of the server are: %s", folder, listed)
 		}
 	}
@@ -71,11 +71,11 @@ func (j *Job) checkScope(ctx context.Context) error {
 // among other files is allowed, and is backed up without the repository. before is the previous scope.
 func (p Policy) checkRepositories(project inventory.Project, before app.Scope) error {
 	for _, name := range p.Destinations() {
-		agents, err := backup.AgentsIn(project, nil, name)
+		agents, err := backup.AgentsIn(project, nil, name) // only their settings are read, so they need no store of restore points
 		if err != nil {
 			return err
 		}
-		if len(agents) == 0 || agents[0].Settings.Folder() == "" {
+		if len(agents) == 0 || agents[0].Settings.Folder() == "" { // the repository is unknown or remote
 			continue
 		}
 
@@ -93,11 +93,11 @@ func (p Policy) checkRepositories(project inventory.Project, before app.Scope) e
 // backed up too.
 func (j *Job) volumeKeys() []string {
 	keys := j.sharedVolumeKeys()
-	for _, w := range j.desiredVolumes() {
-		keys = append(keys, w.key())
+	for _, desired := range j.desiredVolumes() {
+		keys = append(keys, desired.key())
 	}
 	for _, v := range j.live.Volumes {
-		if j.owns(v.Identity()) {
+		if j.ownsVolume(v.Identity()) {
 			keys = append(keys, v.Config[app.KeyVolume])
 		}
 	}
@@ -106,21 +106,21 @@ func (j *Job) volumeKeys() []string {
 
 // namesUnknownVolume reports whether an entry of backup.exclude starts with the name of a volume that doesn't exist.
 func (j *Job) namesUnknownVolume(entry string) bool {
-	key, _, _ := strings.Cut(entry, "/")
+	key, _, _ := strings.Cut(entry, "/") // empty for an absolute path of the server
 	return key != "" && j.FolderOf(entry) == "" && !slices.Contains(j.volumeKeys(), key)
 }
 
 // checkExclude validates backup.exclude. An unknown volume is an error only in a new entry, and not during a restore: an unmounted volume that was
 // excluded is in no backup, so it is expected to be missing on a new server.
 func (j *Job) checkExclude() error {
-	recovers := j.Restores() && !j.serves()
+	recovers := j.Restores() && !j.isServing()
 	for _, entry := range j.Exclude {
 		key, _, _ := strings.Cut(entry, "/")
 		isNew := !recovers && !slices.Contains(j.Before.Exclude, entry)
 		switch {
 		case slices.Contains(j.Folders, entry):
 			return validationError("%s is in both backup.folders and backup.exclude. Remove it from both", entry)
-		case key == "" && j.FolderOf(entry) == "":
+		case key == "" && j.FolderOf(entry) == "": // an absolute path outside backup.folders
 			return validationError("backup.exclude has %s, which is in none of backup.folders. For a path in a volume, begin with the name of that volume",
 				entry)
 		case isNew && j.namesUnknownVolume(entry):

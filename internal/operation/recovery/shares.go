@@ -12,14 +12,14 @@ import (
 )
 
 // This file handles two kinds of storage that a backup treats as folders: the network shares that services mount, and a stack's shared storage (the
-// argument shared_storage), which has a subfolder for each volume key.
+// argument shared_storage), which has a subfolder for each volume, named after the volume's key in the Compose file.
 
-// sources returns what an agent needs to mount the group's folders: the scope of the backup, and the network shares with their credentials.
-func (j *Job) sources() backup.Sources {
+// mountSources returns what an agent needs to mount the group's folders: the scope of the backup, and the network shares with their credentials.
+func (j *Job) mountSources() backup.Sources {
 	s := backup.Sources{Scope: j.Scope}
 	for _, want := range j.Wants {
 		for _, share := range want.App.Container.Options.Shares {
-			share.Options = want.App.Reveal(share.Options...)
+			share.Options = want.App.Reveal(share.Options...) // replace the placeholders of secrets with their values
 			s.Shares = append(s.Shares, share)
 		}
 	}
@@ -28,7 +28,7 @@ func (j *Job) sources() backup.Sources {
 
 // shareNames returns the sorted names of the group's network shares, in the form that the user writes.
 func (j *Job) shareNames() (names []string) {
-	for _, share := range j.sources().Shares {
+	for _, share := range j.mountSources().Shares {
 		names = append(names, share.String())
 	}
 	return slices.Compact(slices.Sorted(slices.Values(names)))
@@ -55,7 +55,7 @@ func sharedFolderOf(instances []incus.Instance) (shared string) {
 	for _, raw := range instances {
 		shared = cmp.Or(app.BackupOf(raw.Config).Shared, shared)
 		for _, folder := range launcher.SharedFoldersOf(raw.Config) {
-			shared = cmp.Or(shared, path.Dir(folder))
+			shared = cmp.Or(shared, path.Dir(folder)) // folder is the subfolder of one volume
 		}
 	}
 	return shared
@@ -63,28 +63,31 @@ func sharedFolderOf(instances []incus.Instance) (shared string) {
 
 // checkStorageMatches rejects a backup whose data would not reach a volume, because the volume has moved into or out of shared storage, or has another
 // key there. missing lists the local volumes to restore, and shared lists the keys of the volumes to restore in shared storage.
-func checkStorageMatches(f *openedBackup, missing []desiredVolume, shared []string) error {
+func checkStorageMatches(opened *openedBackup, missing []desiredVolume, shared []string) error {
 	const advice = "Restore it with the shared_storage and the placement of that time, and change them afterwards"
-	for _, folder := range f.Folders {
-		for _, w := range missing {
-			if slices.Contains(folder.Volumes, w.key()) {
-				return validationError("%s has volume %s in shared storage, so the local one would start empty. %s", f, w.key(), advice)
+	// The volume has moved out of shared storage. folder.Volumes lists the keys of the volumes that were there at the time of the backup.
+	for _, folder := range opened.Folders {
+		for _, desired := range missing {
+			if slices.Contains(folder.Volumes, desired.key()) {
+				return validationError("%s has volume %s in shared storage, so the local one would start empty. %s", opened, desired.key(), advice)
 			}
 		}
 	}
 
-	for _, folder := range f.Folders {
+	// A key has disappeared and another has appeared, so the volume may have been renamed.
+	for _, folder := range opened.Folders {
 		unused := slices.IndexFunc(folder.Volumes, func(key string) bool { return !slices.Contains(shared, key) })
 		lacking := slices.IndexFunc(shared, func(key string) bool { return !slices.Contains(folder.Volumes, key) })
 		if unused >= 0 && lacking >= 0 {
 			return validationError("%s has the shared volume %s, which no service mounts, and lacks %s, which would start empty. "+
-				"Restore it with the keys of that time, and change them afterwards", f, folder.Volumes[unused], shared[lacking])
+				"Restore it with the keys of that time, and change them afterwards", opened, folder.Volumes[unused], shared[lacking])
 		}
 	}
 
-	for _, v := range f.Volumes {
+	// The volume has moved into shared storage.
+	for _, v := range opened.Volumes {
 		if key := v.Config[app.KeyVolume]; !v.Unused && slices.Contains(shared, key) {
-			return validationError("%s has %s as a local volume, so the one in shared storage would start empty. %s", f, key, advice)
+			return validationError("%s has %s as a local volume, so the one in shared storage would start empty. %s", opened, key, advice)
 		}
 	}
 	return nil

@@ -21,28 +21,28 @@ type desiredVolume struct {
 	renderer.Volume
 	name, app, replica string // name is the volume's name in Incus
 	pool               string // empty for the pool of the root disk
-	ofCluster          bool   // the App is a cluster, such as PostgreSQL, in which every member's volume has all data
+	isOfCluster        bool   // the App is a cluster, such as PostgreSQL, in which every member's volume has all data
 }
 
 // matches reports whether v identifies this volume. For a cluster, the volume of any replica matches.
-func (w desiredVolume) matches(v volume.Identity) bool {
-	if w.ofCluster {
-		return v.Is(w.app, v.Config[app.KeyReplica], w.Volume)
+func (desired desiredVolume) matches(v volume.Identity) bool {
+	if desired.isOfCluster {
+		return v.Is(desired.app, v.Config[app.KeyReplica], desired.Volume)
 	}
-	return v.Is(w.app, w.replica, w.Volume)
+	return v.Is(desired.app, desired.replica, desired.Volume)
 }
 
 // key returns the volume's name in the configuration, which is also the value of its tag app.KeyVolume.
-func (w desiredVolume) key() string {
-	if w.Common != nil {
-		return w.Common.Key
+func (desired desiredVolume) key() string {
+	if desired.Common != nil { // the volume belongs to a stack, rather than to one App
+		return desired.Common.Key
 	}
-	return w.Name
+	return desired.Name
 }
 
 // desiredVolumes returns the managed volumes of all replicas in the group, without duplicates. For a cluster, only the first replica counts.
 func (j *Job) desiredVolumes() (all []desiredVolume) {
-	isCluster := j.source != nil
+	isCluster := j.clusterSource != nil
 	for _, want := range j.Wants {
 		replicas := want.ReplicaList()
 		if isCluster {
@@ -50,12 +50,15 @@ func (j *Job) desiredVolumes() (all []desiredVolume) {
 		}
 		for _, replica := range replicas {
 			for _, v := range want.App.Volumes {
-				w := desiredVolume{v, want.VolumeName(replica.Key, v), want.App.Name, replica.Key, v.Pool, isCluster}
-				if v.Common != nil {
-					w.pool = v.Common.Pool
+				desired := desiredVolume{
+					Volume: v, name: want.VolumeName(replica.Key, v), app: want.App.Name, replica: replica.Key, pool: v.Pool, isOfCluster: isCluster,
 				}
-				if v.Existing == "" && !slices.ContainsFunc(all, func(other desiredVolume) bool { return other.name == w.name }) {
-					all = append(all, w)
+				if v.Common != nil {
+					desired.pool = v.Common.Pool
+				}
+				isManaged := v.Existing == ""
+				if isManaged && !slices.ContainsFunc(all, func(other desiredVolume) bool { return other.name == desired.name }) {
+					all = append(all, desired)
 				}
 			}
 		}
@@ -63,13 +66,14 @@ func (j *Job) desiredVolumes() (all []desiredVolume) {
 	return all
 }
 
-func isDesired(all []desiredVolume, v backup.Volume) bool {
-	return slices.ContainsFunc(all, func(w desiredVolume) bool { return w.matches(v.Identity) })
+// hasMatch reports whether one of the desired volumes matches a volume of a backup.
+func hasMatch(all []desiredVolume, v backup.Volume) bool {
+	return slices.ContainsFunc(all, func(desired desiredVolume) bool { return desired.matches(v.Identity) })
 }
 
 // planVolumes describes the Incus volume to create for each volume of a backup, keyed by the volume's folder in the backup. The new volume goes into the
 // pool of the existing volume if there is one, and otherwise where the rollout will look for it.
-func (j *Job) planVolumes(ctx context.Context, f *openedBackup) (map[string]volume.Partial, error) {
+func (j *Job) planVolumes(ctx context.Context, opened *openedBackup) (map[string]volume.Partial, error) {
 	host, err := j.Engine.HostLike(ctx, j.Wants)
 	if err != nil {
 		return nil, err
@@ -80,17 +84,19 @@ func (j *Job) planVolumes(ctx context.Context, f *openedBackup) (map[string]volu
 	}
 
 	all, configured := map[string]volume.Partial{}, j.desiredVolumes()
-	for _, v := range f.Volumes {
+	for _, v := range opened.Volumes {
 		p := volume.Partial{Location: inventory.Location{Pool: host.Root()["pool"], Node: node}, Owner: j.owner(), Final: v.Name, Config: maps.Clone(v.Config)}
-		at := slices.IndexFunc(configured, func(w desiredVolume) bool { return w.matches(v.Identity) })
+		at := slices.IndexFunc(configured, func(desired desiredVolume) bool { return desired.matches(v.Identity) })
 		if at >= 0 {
-			w := configured[at]
-			p.Pool = cmp.Or(w.pool, p.Pool)
-			if w.Size != "" {
-				p.Config["size"] = w.Size
+			desired := configured[at]
+			p.Pool = cmp.Or(desired.pool, p.Pool)
+			if desired.Size != "" {
+				p.Config["size"] = desired.Size
 			}
-			if w.Common == nil && app.VolumeGeneration(v.Name) < 0 { // the backup may come from another resource type, which names its volumes differently
-				p.Final = w.name
+			// Use the configured name, because the backup may come from another resource type, which names its volumes differently. The volumes of a
+			// stack, and those of a cluster member (whose names end in a generation), keep the name that they have in the manifest.
+			if desired.Common == nil && app.VolumeGeneration(v.Name) < 0 {
+				p.Final = desired.name
 			}
 		}
 		if live := findCounterpart(j.live.Volumes, v); live != nil {
@@ -112,7 +118,7 @@ func (j *Job) chooseNode(ctx context.Context) (string, error) {
 	// Collect the choices in order of preference. The first one that is not empty wins.
 	want := j.Wants[0]
 	choices := slices.Concat(j.live.Nodes(), []string{want.Node}, want.Nodes)
-	if replicas := want.ReplicaList(); j.source != nil && len(replicas) > 0 {
+	if replicas := want.ReplicaList(); j.clusterSource != nil && len(replicas) > 0 { // the backup of a cluster goes to its first replica
 		choices = slices.Insert(choices, 0, replicas[0].Node)
 	}
 
@@ -122,6 +128,7 @@ func (j *Job) chooseNode(ctx context.Context) (string, error) {
 			eligible = append(eligible, node.Name)
 		}
 	}
-	choices = slices.Concat(choices, slices.DeleteFunc(slices.Clone(eligible), func(name string) bool { return slices.Contains(want.Drained, name) }), eligible)
+	undrained := slices.DeleteFunc(slices.Clone(eligible), func(name string) bool { return slices.Contains(want.Drained, name) })
+	choices = slices.Concat(choices, undrained, eligible)
 	return cmp.Or(choices...), nil
 }

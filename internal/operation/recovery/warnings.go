@@ -27,48 +27,50 @@ var (
 )
 
 // restoreWarnings describes a restore. The first warning names the backup, and the others list the differences between the backup and the configuration.
-func (s groupState) restoreWarnings(f *openedBackup, t warningTitles) []inventory.Problem {
+func (s groupState) restoreWarnings(opened *openedBackup, t warningTitles) []inventory.Problem {
 	var (
 		others   []inventory.Problem
 		replaced string
 	)
-	for _, w := range s.missing {
-		if !slices.ContainsFunc(f.Volumes, func(v backup.Volume) bool { return w.matches(v.Identity) }) {
-			others = append(others, inventory.Warning(t.empty, "backup %s lacks volume %s, which starts empty", f.snapshot.ID, w.name))
+	for _, desired := range s.missingVolumes {
+		if !slices.ContainsFunc(opened.Volumes, func(v backup.Volume) bool { return desired.matches(v.Identity) }) {
+			others = append(others, inventory.Warning(t.empty, "backup %s lacks volume %s, which starts empty", opened.snapshot.ID, desired.name))
 		}
 	}
-	for _, v := range f.Volumes {
-		holder, _ := f.App(v.Holder())
-		isRestored := holder.Upstream == "" && !s.Excludes(v.Config[app.KeyVolume])
-		if isRestored && !v.Unused && !isDesired(s.configured, v) {
+	for _, v := range opened.Volumes {
+		owner, _ := opened.App(v.Holder())
+		isOfUpstream := owner.Upstream != ""
+		isRestored := !isOfUpstream && !s.Excludes(v.Config[app.KeyVolume])
+		if isRestored && !v.Unused && !hasMatch(s.configuredVolumes, v) {
 			others = append(others, inventory.Warning(t.unmounted, "volume %s was in use at the time of backup %s, but the configuration no longer "+
-				"has it. It comes back as a kept volume. Mount it, or delete it if you don't need its data", v.Name, f.snapshot.ID))
+				"has it. It comes back as a kept volume. Mount it, or delete it if you don't need its data", v.Name, opened.snapshot.ID))
 		}
 	}
-	for _, have := range s.freshUpstreamVolumes {
-		if slices.ContainsFunc(f.Volumes, func(v backup.Volume) bool { return v.Same(have.Identity()) }) {
+	for _, have := range s.freshUpstreamVolumes { // the group has not run with these yet, so a restore replaces them
+		if slices.ContainsFunc(opened.Volumes, func(v backup.Volume) bool { return v.Same(have.Identity()) }) {
 			replaced += fmt.Sprintf(". That replaces volume %s of its upstream, which is kept under another name", have.Name)
 		} else {
-			others = append(others, inventory.Warning(t.upstream, "backup %s lacks volume %s of its upstream, which stays as it is", f.snapshot.ID, have.Name))
+			others = append(others, inventory.Warning(t.upstream, "backup %s lacks volume %s of its upstream, which stays as it is",
+				opened.snapshot.ID, have.Name))
 		}
 	}
-	for _, folder := range f.Folders {
+	for _, folder := range opened.Folders {
 		if !slices.Contains(s.Folders, folder.Path) {
-			others = append(others, inventory.Warning(t.folder, "backup %s has folder %s, which is not in backup.folders", f.snapshot.ID, folder.Path))
+			others = append(others, inventory.Warning(t.folder, "backup %s has folder %s, which is not in backup.folders", opened.snapshot.ID, folder.Path))
 		}
 	}
-	if newest := f.newest; newest.Time.After(f.snapshot.Time) { // backup.restore may still hold the ID from an earlier restore
+	if newest := opened.newest; newest.Time.After(opened.snapshot.Time) { // backup.restore may still hold the ID from an earlier restore
 		others = append(others, inventory.Warning(t.newer, "it gets backup %s, but the newest is %s (%s, origin %s)",
-			f.snapshot.ID, newest.ID, backup.When(newest.Time), newest.Origin))
+			opened.snapshot.ID, newest.ID, backup.When(newest.Time), newest.Origin))
 	}
-	return slices.Insert(others, 0, inventory.Warning(t.restore, "it starts with the data of %s%s%s", f, f.exclusionsClause(), replaced))
+	return slices.Insert(others, 0, inventory.Warning(t.restore, "it starts with the data of %s%s%s", opened, opened.exclusionsClause(), replaced))
 }
 
 // emptyStartWarning returns the warning for backup.restore = "none".
 func (s groupState) emptyStartWarning() inventory.Problem {
 	var volumes []string
-	for _, w := range s.missing {
-		volumes = append(volumes, w.name)
+	for _, desired := range s.missingVolumes {
+		volumes = append(volumes, desired.name)
 	}
 	return inventory.Warning("Start without a backup", "backup.restore is %q, so nothing is restored into %s. Remove it afterwards",
 		None, inventory.Joined(volumes))
@@ -89,7 +91,7 @@ func (s groupState) noEffectWarnings(before Policy) []inventory.Problem {
 
 	advice := ""
 	switch {
-	case s.serves:
+	case s.isServing:
 		advice = fmt.Sprintf(". To return to a backup, set restore_point = %q with its ID", app.BackupPoint("…"))
 	case len(s.dataVolumes) > 0:
 		advice = ". To restore the backup instead, first rename or delete them"
