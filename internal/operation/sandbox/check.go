@@ -25,6 +25,7 @@ func (s Sandbox) Check(ctx context.Context) ([]inventory.Problem, error) {
 	return t.problems(ctx), nil
 }
 
+// problems returns the errors and warnings of Check. A trial is one run or check of the sandbox.
 func (t *trial) problems(ctx context.Context) []inventory.Problem {
 	var offline []string
 	if nodes, err := fleet.Read(ctx, t.Engine.Incus); err == nil {
@@ -59,21 +60,22 @@ func (t *trial) validationErrors(offlineNodes []string) (all []inventory.Problem
 			"Bring the node back, or do without rollout.rehearse until then", inventory.Joined(offlineNodes)))
 	}
 
-	// a.Alone is set if the sandbox runs a single member of a clustered App, which needs neither other nodes nor upstreams.
+	// a.Alone is set if the sandbox runs a single member of a clustered App, which needs neither other nodes nor upstreams (the Apps that it depends on).
 	a := t.Wants[0].App
-	if !a.Alone && (len(t.live.Nodes()) > 1 || len(t.requests[0].Nodes) > 1) {
+	if !a.Alone && (len(t.live.Nodes()) > 1 || len(t.sandboxRequests[0].Nodes) > 1) {
 		reject("it is on several nodes")
 	}
 	if kind, err := t.Engine.Types.Get(a.Type); err == nil && !a.Alone {
-		if class, _ := plan.ClassOf(kind, a); class.Rolls() {
+		if class, _ := plan.ClassOf(kind, a); class.Rolls() { // old and new instances run together in an update, as the members of a cluster do
 			reject("its instances form a cluster")
 		}
 		for _, spec := range kind.Type().Upstreams {
-			if upstream, used := a.Upstreams[spec.Name]; used && t.names[upstream.App] == "" {
+			if upstream, used := a.Upstreams[spec.Name]; used && t.sandboxNames[upstream.App] == "" { // the sandbox has no copy of the upstream
 				reject("it needs its upstream %q, which has data of its own", spec.Name)
 			}
 		}
 	}
+	// A volume with Existing set is managed by the user, not by the provider.
 	if at := slices.IndexFunc(a.Volumes, func(v renderer.Volume) bool { return v.Existing != "" && !v.Shared }); at >= 0 && !a.IsService() {
 		reject("the provider doesn't copy the existing volume %s", a.Volumes[at].Existing)
 	}
@@ -84,7 +86,7 @@ func (t *trial) validationErrors(offlineNodes []string) (all []inventory.Problem
 // figures include caches.
 func (t *trial) memoryProblems(ctx context.Context) []inventory.Problem {
 	var used int64
-	isCopied := func(raw incus.Instance) bool { return t.names[raw.Config[app.KeyApp]] != "" && raw.State != nil }
+	isCopied := func(raw incus.Instance) bool { return t.sandboxNames[raw.Config[app.KeyApp]] != "" && raw.State != nil }
 	for _, raw := range t.project.Where(isCopied) {
 		if t.Wants[0].App.Alone { // the sandbox runs only one member of the cluster
 			used = max(used, raw.State.Memory.Usage)

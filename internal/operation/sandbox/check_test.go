@@ -24,9 +24,9 @@ func TestSecondCopyNeedsMemory(t *testing.T) {
 	server.SetHardware(hardware)
 	db := incus.Instance{Config: map[string]string{app.KeyApp: "db"}, State: &incus.InstanceState{}}
 	box := &trial{
-		Sandbox: Sandbox{Engine: &rollout.Engine{Incus: server.Client(t)}, Wants: make([]plan.Request, 1)},
-		names:   map[string]string{"db": temporary.SandboxName("db")},
-		project: inventory.Project{Instances: []incus.Instance{db}},
+		Sandbox:      Sandbox{Engine: &rollout.Engine{Incus: server.Client(t)}, Wants: make([]plan.Request, 1)},
+		sandboxNames: map[string]string{"db": temporary.SandboxName("db")},
+		project:      inventory.Project{Instances: []incus.Instance{db}},
 	}
 	for gibibytes, want := range map[int64]string{1: "", 100: "uses 100 GiB, but the server has 1.0 GiB free"} {
 		db.State.Memory.Usage = gibibytes << 30
@@ -67,7 +67,7 @@ func TestWhatKeepsASandboxFromRunning(t *testing.T) {
 		{"an offline node", func(*trial) {}, []string{"m2"}, "while a node is offline"},
 		{"raw.lxc", func(box *trial) { box.unsealableApps = []string{"web"} }, nil, "may reach outside"},
 		{"it runs on two nodes", func(box *trial) { box.live.Volumes = onTwoNodes }, nil, "on several nodes"},
-		{"it will", func(box *trial) { box.requests[0].Nodes = []string{"m1", "m2"} }, nil, "on several nodes"},
+		{"it will", func(box *trial) { box.sandboxRequests[0].Nodes = []string{"m1", "m2"} }, nil, "on several nodes"},
 		{"a cluster", func(box *trial) { box.Engine.Types = withDatabase{class: app.QuorumMember} }, nil, "form a cluster"},
 		{"one member of it", func(box *trial) {
 			box.Engine.Types = withDatabase{class: app.QuorumMember}
@@ -80,7 +80,7 @@ func TestWhatKeepsASandboxFromRunning(t *testing.T) {
 		{"a shared one", mounts(renderer.Volume{Existing: "photos", Shared: true}, ""), nil, ""},
 		{"one of a service", mounts(renderer.Volume{Existing: "photos"}, "shop"), nil, ""},
 	} {
-		box := &trial{requests: make([]plan.Request, 1), names: map[string]string{"db": temporary.SandboxName("db")}}
+		box := &trial{sandboxRequests: make([]plan.Request, 1), sandboxNames: map[string]string{"db": temporary.SandboxName("db")}}
 		box.Sandbox = Sandbox{Engine: &rollout.Engine{Types: withDatabase{class: app.Stateless}}, Wants: make([]plan.Request, 1)}
 		c.edit(box)
 		if err := inventory.Errors(box.validationErrors(c.offline)); (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {

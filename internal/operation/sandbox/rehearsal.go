@@ -27,9 +27,10 @@ func (s Sandbox) Rehearse(ctx context.Context) (app.Warnings, error) {
 
 	f.Doing, f.Now = "start the new version on a copy of its data", append(f.Now, "The old version was never stopped, and its data is untouched.")
 	if errors.Is(f.Kind, ErrUnhealthy) {
+		// f.Advice lists what the sandbox lacks. Move it to the description of the current state, to make room for the real advice.
 		f.Kind, f.Now = rollout.ErrRehearsal, append(f.Now, f.Advice+" If the software needs that to start, set rollout.rehearse = false.")
 		f.Advice = "Fix the cause and apply again, or undo your change."
-		if r.skewed {
+		if r.wasClonedUnfrozen {
 			f.Now = append(f.Now, "The volumes were cloned one after the other. If a database spans several, add a homelabops_backup to the project: "+
 				"with its agent, a rehearsal freezes the instances for a moment.")
 		}
@@ -37,13 +38,16 @@ func (s Sandbox) Rehearse(ctx context.Context) (app.Warnings, error) {
 	return nil, f
 }
 
+// rehearsal holds the state of one call of Rehearse.
 type rehearsal struct {
 	Sandbox
-	skewed bool // the volumes were cloned at slightly different times
+	wasClonedUnfrozen bool // the volumes were cloned at slightly different times
 }
 
-// cloneVolumes is the Fill of a rehearsal. To clone several volumes at the same point in time, it briefly freezes the live instances. It does so only if
-// the project has a backup agent, because nothing else on the server would thaw the instances if the provider were killed.
+// cloneVolumes creates the sandbox's volumes as clones of the live ones. names maps the live names of the stack and its Apps to those in the sandbox.
+//
+// To clone several volumes at the same point in time, it briefly freezes the live instances. It does so only if the project has a backup agent, because
+// nothing else on the server would thaw the instances if the provider were killed.
 func (r *rehearsal) cloneVolumes(ctx context.Context, live restore.Live, names map[string]string) error {
 	problems, err := r.poolProblems(ctx, live)
 	if err = errors.Join(err, inventory.Errors(problems)); err != nil {
@@ -55,13 +59,15 @@ func (r *rehearsal) cloneVolumes(ctx context.Context, live restore.Live, names m
 	}
 
 	owner, instances := rollout.OwnerOf(r.Wants), r.Engine.Instances()
+	// A moment is a set of temporary snapshots, which exist only until they are cloned.
 	moment := restore.Moment{Live: restore.Live{Volumes: live.Volumes}, Purpose: temporary.SandboxName(owner), Limit: restore.DefaultPause}
 	agent, canThaw := temporary.Thawer(project)
 	switch {
 	case len(live.Volumes) < 2: // a single snapshot is consistent without a freeze
 	case !canThaw:
-		r.skewed = true
+		r.wasClonedUnfrozen = true
 	default:
+		// The record of the freeze tells the agent which instances to thaw.
 		moment.Record = temporary.FreezeRecord{Instances: instances, Agent: agent, Owner: owner, Purpose: temporary.ForRehearsal}
 		moment.Instances = live.Instances
 	}
@@ -73,6 +79,7 @@ func (r *rehearsal) cloneVolumes(ctx context.Context, live restore.Live, names m
 
 	instances.Log(ctx, "clone the volumes for the rehearsal", app.IsStep())
 	_, err = r.Engine.Points().CloneMoment(ctx, moment, func(v volume.Stored) incus.StorageVolume {
+		// The clone belongs to the sandbox's copy of the owner, and has the storage settings of the original.
 		clone := v.Identity().For(names[v.Identity().Holder()])
 		maps.Copy(clone.Config, volume.Untagged(v.Config))
 		return incus.StorageVolume{Name: clone.Name, Description: "volume " + v.Name + " during a rehearsal", Config: clone.Config}

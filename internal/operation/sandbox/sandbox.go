@@ -33,12 +33,12 @@ type Sandbox struct {
 	StandIn func(device map[string]string) map[string]string
 	// SavedShares names the network shares that StandIn may replace too.
 	SavedShares []string
-	// Convert changes the copied volumes as the update would, for example by upgrading a database. holder is the owner name of the copies. Convert may
-	// be nil.
-	Convert func(ctx context.Context, holder string) error
+	// Convert changes the copied volumes as the update would, for example by upgrading a database. owner is the sandbox's name, under which
+	// the copies are found. Convert may be nil.
+	Convert func(ctx context.Context, owner string) error
 }
 
-// Fill creates the volumes of a sandbox. names maps the live name of the stack and of each App to its name in the sandbox; see volume.Identity.For.
+// Fill creates the volumes of a sandbox. names maps the live name of the stack and of each App to its name in the sandbox.
 type Fill func(ctx context.Context, live restore.Live, names map[string]string) error
 
 // ErrUnhealthy means that the sandbox itself worked, but the software in it did not become healthy.
@@ -70,7 +70,7 @@ func (s Sandbox) Run(ctx context.Context, fill Fill) (_ Passage, failure *rollou
 	}
 
 	failure = &rollout.Failure{Kind: err, App: owner, Cause: retry.ExplainCancel(err)}
-	if f := (*rollout.Failure)(nil); errors.As(err, &f) {
+	if f, isFailure := errors.AsType[*rollout.Failure](err); isFailure { // keep the details of the failed rollout in the sandbox
 		failure.Instance = f.Instance
 		failure.Checks = f.Checks
 		failure.Output = f.Output
@@ -100,19 +100,20 @@ func isHealthFailure(err error) bool {
 	return errors.Is(err, rollout.ErrGate) || errors.Is(err, rollout.ErrSettle) || errors.Is(err, health.ErrExited)
 }
 
-// start creates the sandbox's network, its volumes and the copies of upstream Apps, and then deploys the Apps.
+// start creates the sandbox's network, its volumes and the copies of the Apps that the group depends on (its upstreams), and then deploys the Apps.
 func (t *trial) start(ctx context.Context, fill Fill) ([]rollout.Result, error) {
 	e := *t.Engine
-	e.Leases = nil
-	e.WithoutLogs = true
+	e.Leases = nil       // take no locks on the server; the caller holds the lock of the live group
+	e.WithoutLogs = true // the instances get no log volumes
 	e.Instances().Log(ctx, "create the sandbox "+t.name, app.IsStep())
 
 	layout, err := t.layout()
 	if err == nil {
-		err = retry.WhileTemporary(ctx, e.Clock, func() error { return t.network.Connect(ctx, e.Incus, e.LockNetworks, layout, true) })
+		const removeSurplusBridges = true
+		err = retry.WhileTemporary(ctx, e.Clock, func() error { return t.network.Connect(ctx, e.Incus, e.LockNetworks, layout, removeSurplusBridges) })
 	}
 	if err == nil {
-		err = fill(ctx, t.live, t.names)
+		err = fill(ctx, t.live, t.sandboxNames)
 	}
 	if err == nil && t.Convert != nil {
 		err = t.Convert(ctx, t.name)
@@ -130,7 +131,7 @@ func (t *trial) start(ctx context.Context, fill Fill) ([]rollout.Result, error) 
 	}
 
 	t.usePoolsOf(volumes)
-	return e.ApplyGroup(ctx, t.requests)
+	return e.ApplyGroup(ctx, t.sandboxRequests)
 }
 
 // summarize describes the results of a successful run for the user.
@@ -144,10 +145,11 @@ func (t *trial) summarize(results []rollout.Result) Passage {
 
 		name, config := t.Wants[n].App.Name, instances[0].Config
 		startups = append(startups, fmt.Sprintf("%s after %s s", name, cmp.Or(config[app.KeyStartup], "0")))
-		for _, text := range verdict.Texts(result.Visits.Doubts) {
+		pageCheck := result.Visits // the comparison of the App's web pages with those of the live instances
+		for _, text := range verdict.Texts(pageCheck.Doubts) {
 			doubts = append(doubts, name+": "+text)
 		}
-		for _, text := range verdict.Texts(result.Visits.Unjudged) {
+		for _, text := range verdict.Texts(pageCheck.Unjudged) {
 			startups[len(startups)-1] += " (" + text + ")"
 		}
 	}

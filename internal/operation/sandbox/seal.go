@@ -36,11 +36,13 @@ func (t *trial) seal(appName string, config map[string]string, devices map[strin
 	sealed := map[string]map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
 		device := devices[name]
-		written := app.DataDisks(map[string]map[string]string{name: device})
+		written := app.DataDisks(map[string]map[string]string{name: device}) // describes the device if it is a writable disk that outlives the instance
 		switch kind := device["type"]; {
 		case kind == "none", kind == "tpm": // harmless, so no override is needed
+		// A server path for which the caller has a replacement, such as the folder that a drill has restored from a backup.
 		case t.StandIn != nil && app.IsHostPath(device) && !mayHaveSockets(device) && t.StandIn(device) != nil:
 			sealed[name] = t.StandIn(device)
+		// Any other disk without sockets stays, but read-only.
 		case kind == "disk" && !mayHaveSockets(device):
 			if app.IsHostPath(device) { // not recursive, because mounts below the path would be writable
 				sealed[name] = inventory.Patched(device, map[string]string{"readonly": "true", "recursive": "", "propagation": "private"})
@@ -53,7 +55,7 @@ func (t *trial) seal(appName string, config map[string]string, devices map[strin
 		case kind == "nic" && device["ipv4.address"] != "":
 			sealed[name] = map[string]string{"type": "none"}
 			t.recordMissing("the address " + device["ipv4.address"])
-		default:
+		default: // remove the device
 			sealed[name] = map[string]string{"type": "none"}
 			if kind == "nic" && device["parent"] != "" {
 				t.recordMissing("the network of " + device["parent"])
@@ -64,6 +66,7 @@ func (t *trial) seal(appName string, config map[string]string, devices map[strin
 		}
 	}
 
+	// The only network interface is on the sandbox's own network.
 	sealed["eth0"] = map[string]string{"type": "nic", "name": "eth0", "network": t.network.Name()}
 	return sealed
 }
@@ -81,7 +84,7 @@ func (t *trial) sealShares(o *launcher.Options) {
 
 // mayHaveSockets reports whether a disk device may expose sockets or device files of the server or of other instances.
 func mayHaveSockets(disk map[string]string) bool {
-	shared := app.IsHostPath(disk) || (disk["pool"] != "" && disk["source"] != "")
+	shared := app.IsHostPath(disk) || (disk["pool"] != "" && disk["source"] != "") // a server path or a volume, which others may mount too
 	return (app.IsHostPath(disk) && hostSocketPaths.MatchString(path.Clean(disk["source"]))) ||
 		(shared && containerSocketPaths.MatchString(disk["path"]) && !strings.HasPrefix(disk["path"], "/run/secrets"))
 }
@@ -91,8 +94,9 @@ func mayHaveSockets(disk map[string]string) bool {
 // has not set a host name there. expanded is the configuration including profiles.
 func (t *trial) keepHostName(config, expanded map[string]string, name string) {
 	const key = "lxc.uts.name"
-	if lines := config[renderer.SignalKey]; t.allowsLowLevel && lines == expanded[renderer.SignalKey] && !strings.Contains(lines, key) {
-		config[renderer.SignalKey] = strings.TrimSpace(lines + "\n" + key + " = " + name)
+	const rawLXC = renderer.SignalKey
+	if lines := config[rawLXC]; t.allowsRawLXC && lines == expanded[rawLXC] && !strings.Contains(lines, key) {
+		config[rawLXC] = strings.TrimSpace(lines + "\n" + key + " = " + name)
 	}
 }
 

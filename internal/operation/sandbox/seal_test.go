@@ -17,7 +17,7 @@ import (
 
 func newTrial() *trial {
 	names := map[string]string{"shop": "sandbox", "shop-web": "sandbox-web", "shop-vpn": "sandbox-vpn"}
-	return &trial{name: "sandbox", network: temporary.SandboxNetwork("default", "shop"), names: names}
+	return &trial{name: "sandbox", network: temporary.SandboxNetwork("default", "shop"), sandboxNames: names}
 }
 
 // deviceOf reads a device such as "disk source=/srv path=/data".

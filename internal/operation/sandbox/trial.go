@@ -29,20 +29,20 @@ import (
 // trial holds the state of one run or check of a Sandbox.
 type trial struct {
 	Sandbox
-	name            string // the sandbox's name, which replaces the name of the stack or App
-	network         network.Network
-	project         inventory.Project
-	live            restore.Live // the live instances and volumes
-	node            string       // empty on a standalone server
-	rootPool        string
-	allowsLowLevel  bool              // the project is not restricted, so it allows low-level settings such as raw.lxc
-	mayLackMemory   bool              // the server may not have enough memory for the sandbox
-	config          map[string]string // Incus settings for all instances in the sandbox
-	names           map[string]string // maps live names to names in the sandbox; see Fill
-	upstreams       []incus.Instance  // the instances to copy because the Apps depend on them; see upstreams.go
-	requests        []plan.Request    // the request in the sandbox for each element of Wants
-	missingFeatures []string          // what the live instances have and the sandbox doesn't, as text for the user
-	unsealableApps  []string          // the Apps whose settings could break the isolation
+	name              string // the sandbox's name, which replaces the name of the stack or App
+	network           network.Network
+	project           inventory.Project
+	live              restore.Live // the live instances and volumes
+	node              string       // empty on a standalone server
+	rootPool          string
+	allowsRawLXC      bool              // the project is not restricted, so it allows low-level settings such as raw.lxc
+	mayLackMemory     bool              // the server may not have enough memory for the sandbox
+	commonConfig      map[string]string // Incus settings for all instances in the sandbox
+	sandboxNames      map[string]string // maps the live name of the stack and of each App to its name in the sandbox
+	upstreamInstances []incus.Instance  // the instances of other Apps to copy, because the Apps in Wants depend on them
+	sandboxRequests   []plan.Request    // the request in the sandbox for each element of Wants
+	missingFeatures   []string          // what the live instances have and the sandbox doesn't, as text for the user
+	unsealableApps    []string          // the Apps whose settings could break the isolation
 }
 
 // prepareTrial reads the state of the server, and builds the requests for the sandbox. It leaves out stopped services and Apps without replicas, and
@@ -61,7 +61,7 @@ func (s Sandbox) prepareTrial(ctx context.Context) (t *trial, err error) {
 	}
 
 	t = &trial{Sandbox: s, name: temporary.SandboxName(owner), network: temporary.SandboxNetwork(e.Incus.Project(), owner), missingFeatures: stopped}
-	t.names = map[string]string{owner: t.name}
+	t.sandboxNames = map[string]string{owner: t.name}
 	t.project, err = inventory.ReadProject(ctx, e.Incus, inventory.AllStates)
 	if err != nil {
 		return nil, err
@@ -75,19 +75,21 @@ func (s Sandbox) prepareTrial(ctx context.Context) (t *trial, err error) {
 	}
 
 	for _, want := range s.Wants {
-		t.names[want.App.Name] = t.name + strings.TrimPrefix(want.App.Name, owner)
+		t.sandboxNames[want.App.Name] = t.name + strings.TrimPrefix(want.App.Name, owner)
 	}
 	if s.Wants[0].App.IsService() { // a service that the update removes is not in the sandbox
-		t.live.Volumes = slices.DeleteFunc(t.live.Volumes, func(v volume.Stored) bool { return t.names[v.Identity().Holder()] == "" })
+		t.live.Volumes = slices.DeleteFunc(t.live.Volumes, func(v volume.Stored) bool { return t.sandboxNames[v.Identity().Holder()] == "" })
 	}
 	t.chooseUpstreams()
 
 	for n, want := range s.Wants {
+		// host has the App's configuration and devices, including those from its profiles.
 		host, err := e.HostLike(ctx, s.Wants[n:n+1])
 		if err != nil && host.Root() == nil { // only the root disk is needed here; the rollout reports other problems
 			return nil, err
 		}
-		t.rootPool, t.requests = host.Root()["pool"], append(t.requests, t.request(want, host))
+		t.rootPool = host.Root()["pool"]
+		t.sandboxRequests = append(t.sandboxRequests, t.request(want, host))
 	}
 	return t, nil
 }
@@ -106,16 +108,16 @@ func (t *trial) readServer(ctx context.Context) error {
 		return inventory.Refusal("a sandbox needs a bridge, but project %q has networks of its own. Remove rehearse and drill_every", project.Name).Err
 	}
 
-	t.config = map[string]string{inventory.BootKey: inventory.NoBoot, "security.protection.delete": "false"}
-	t.allowsLowLevel = !app.IsTrue(project.Config["restricted"])
-	if t.allowsLowLevel && server.HasExtension("instance_limits_oom") {
-		t.config["limits.memory.oom_priority"] = "1000" // if the memory runs out, the kernel kills the sandbox first
+	t.commonConfig = map[string]string{inventory.BootKey: inventory.NoBoot, "security.protection.delete": "false"}
+	t.allowsRawLXC = !app.IsTrue(project.Config["restricted"])
+	if t.allowsRawLXC && server.HasExtension("instance_limits_oom") {
+		t.commonConfig["limits.memory.oom_priority"] = "1000" // if the memory runs out, the kernel kills the sandbox first
 	}
 
-	// Each node has its own bridge, so the whole sandbox must run on one node.
+	// Each node has its own bridge, so the whole sandbox must run on one node. Prefer the node of the live group, then the configured node.
 	if server.Environment.ServerClustered {
 		t.node = cmp.Or(append(t.live.Nodes(), t.Wants[0].Node, server.Environment.ServerName)...)
-		if first := t.Wants[0]; first.App.Alone {
+		if first := t.Wants[0]; first.App.Alone { // the sandbox runs only the first member of a clustered App
 			t.node = cmp.Or(first.ReplicaList()[0].Node, t.node)
 		}
 	}
@@ -144,25 +146,25 @@ func (t *trial) request(want plan.Request, host toolbox.Host) plan.Request {
 	sandboxed.Start.IsSandboxed = true
 	sandboxed.Page.Proxy = want.Proxy()
 	sandboxed.Page.Named = want.NamedPorts()
-	// No reverse proxy has a site for the sandbox, so the page check uses the host name of the live App's pages.
+	// The page check compares the App's web pages with the live App's. No reverse proxy has a host name for the sandbox, so use the live host name.
 	for _, p := range want.Start.Pages {
 		sandboxed.Page.Host = cmp.Or(sandboxed.Page.Host, p.Host)
 	}
 
 	sandboxed.SharesSafely = want.SharesSafely
 	sandboxed.Rollout.Rehearse = false
-	// A creation has no settle time, so extend the health gate by that time.
+	// An update watches the new instance for the settle time after its promotion. The sandbox is a creation, which doesn't, so extend its health gate.
 	sandboxed.Rollout.MinHealthyTime += sandboxed.Rollout.SettleTime
 	sandboxed.Rollout.HealthyDeadline += sandboxed.Rollout.SettleTime
 
 	a := &sandboxed.App
-	a.Name = t.names[live.Name]
+	a.Name = t.sandboxNames[live.Name]
 	a.Alone = live.Alone
-	a.Owner = t.names[live.Owner]
+	a.Owner = t.sandboxNames[live.Owner]
 	a.Network = t.network.Name()
 	a.Config = map[string]string{}
 	maps.Copy(a.Config, live.Config)
-	maps.Copy(a.Config, t.config)
+	maps.Copy(a.Config, t.commonConfig)
 	if a.IsService() {
 		a.Config[app.KeyStack] = a.Owner
 	}
@@ -170,7 +172,7 @@ func (t *trial) request(want plan.Request, host toolbox.Host) plan.Request {
 		t.keepHostName(a.Config, host.Config, live.Name)
 	}
 
-	// Drop the hosts entries for the names of services, because on an overlay network they point to the live services.
+	// Drop the /etc/hosts entries for the names of services. If the stack's network spans several nodes, such entries have the live services' addresses.
 	a.Container.Hosts = slices.DeleteFunc(slices.Clone(a.Container.Hosts), func(h renderer.Host) bool {
 		return !strings.HasPrefix(h.Address, "127.") && slices.ContainsFunc(t.Layout, func(m network.Member) bool { return m.Names[h.Name] != "" })
 	})
@@ -182,8 +184,9 @@ func (t *trial) request(want plan.Request, host toolbox.Host) plan.Request {
 		a.Container.Options.Docker = launcher.Docker{}
 		t.recordMissing("Docker's socket")
 	}
+	// A service with network_mode: service:NAME joins the network namespace of another instance, and has no interface of its own.
 	if shared := &a.Container.Options.Network; shared.Joins != "" {
-		shared.Joins = cmp.Or(t.names[shared.Joins], t.name) // never join the network namespace of a live instance
+		shared.Joins = cmp.Or(t.sandboxNames[shared.Joins], t.name) // never join the network namespace of a live instance
 		a.Devices["eth0"] = map[string]string{"type": "none"}
 	}
 
@@ -192,7 +195,7 @@ func (t *trial) request(want plan.Request, host toolbox.Host) plan.Request {
 }
 
 // mount sets the volumes and devices of a, the sandbox's copy of the App live. Managed volumes become volumes of the sandbox, and all other devices go
-// through seal.
+// through seal, which removes them or makes them read-only.
 func (t *trial) mount(live renderer.App, a *renderer.App, host toolbox.Host) {
 	a.Devices = map[string]map[string]string{}
 	a.HostPaths = map[string]renderer.HostPath{}
@@ -206,7 +209,7 @@ func (t *trial) mount(live renderer.App, a *renderer.App, host toolbox.Host) {
 			host.Devices[v.Name] = map[string]string{"type": "disk", "pool": pool, "source": v.Source(v.Existing), "path": v.Path}
 			continue
 		}
-		if v.Common != nil {
+		if v.Common != nil { // a volume of the stack: give it to the sandbox, and don't let it adopt files or folders from elsewhere
 			v.Common = new(*v.Common)
 			v.Common.Owner, v.Common.Adopts = a.Owner, ""
 			v.Common.Folder = ""
@@ -217,7 +220,7 @@ func (t *trial) mount(live renderer.App, a *renderer.App, host toolbox.Host) {
 
 	maps.Copy(a.Devices, t.seal(live.Name, host.Config, host.Devices))
 	for name := range live.HostPaths {
-		if a.Devices[name]["type"] != "none" && a.Devices[name]["pool"] == "" {
+		if a.Devices[name]["type"] != "none" && a.Devices[name]["pool"] == "" { // seal has neither removed the path nor replaced it with a volume
 			a.HostPaths[name] = renderer.ExistingPath // don't create the path if it is missing
 		}
 	}
@@ -237,7 +240,8 @@ func (t *trial) replaceShares(a *renderer.App) {
 		}
 
 		a.Devices["for-"+renderer.Tmpfs{Path: share.Path}.DeviceName()] = device
-		a.Tmpfs = slices.DeleteFunc(slices.Clone(a.Tmpfs), func(holder renderer.Tmpfs) bool { return holder.Path == share.Path })
+		// Each share has a tmpfs as its mount point, whose path the device needs now.
+		a.Tmpfs = slices.DeleteFunc(slices.Clone(a.Tmpfs), func(tmpfs renderer.Tmpfs) bool { return tmpfs.Path == share.Path })
 	}
 	a.Container.Options.Shares = live
 }
@@ -245,7 +249,7 @@ func (t *trial) replaceShares(a *renderer.App) {
 // usePoolsOf points the requests to the storage pools that hold the copied volumes. These differ from the configured pools if the update moves a volume
 // to another pool.
 func (t *trial) usePoolsOf(copies []volume.Stored) {
-	for _, want := range t.requests {
+	for _, want := range t.sandboxRequests {
 		for n, v := range want.App.Volumes {
 			at := slices.IndexFunc(copies, func(have volume.Stored) bool { return have.Identity().Is(want.App.Name, want.ReplicaList()[0].Key, v) })
 			if at >= 0 {
@@ -258,17 +262,19 @@ func (t *trial) usePoolsOf(copies []volume.Stored) {
 // layout returns the sandbox's network layout: a single isolated bridge, on which the DNS names of the live instances resolve to their copies.
 func (t *trial) layout() (network.Layout, error) {
 	all := network.Member{App: t.name, Bridge: t.network.Bridge, Names: map[string]string{}, Access: network.Access{Internal: true, Sealed: true}}
-	for n, want := range t.requests {
+	for n, want := range t.sandboxRequests {
 		kind, err := t.Engine.Types.Get(want.App.Type)
 		if err != nil {
 			return nil, err
 		}
+		// Plan the App's creation, only to learn the names of its instances.
 		p, err := plan.Of(kind, want, inventory.App{Name: want.App.Name})
 		if err != nil {
 			return nil, fmt.Errorf("could not plan %s: %w", want.App.Name, err)
 		}
 
 		live := t.Wants[n].App.Name
+		// The App's names resolve to its first instance, or to the instance whose network namespace it joins.
 		first := cmp.Or(want.App.Container.Options.Network.Joins, p.Tasks[0].Instance)
 		for _, m := range t.Layout {
 			for name := range m.Names {
@@ -283,7 +289,7 @@ func (t *trial) layout() (network.Layout, error) {
 		all.Names[live] = first
 	}
 
-	for _, raw := range t.upstreams {
+	for _, raw := range t.upstreamInstances {
 		all.Names[raw.Name] = t.nameOfCopy(raw)
 	}
 	return network.Layout{all}, nil

@@ -25,8 +25,9 @@ import (
 // and belong to no stack.
 func (t *trial) chooseUpstreams() {
 	a := t.Wants[0].App
-	for n, name := range a.Named() {
-		if a.IsService() || t.names[name] != "" {
+	upstreamApps := a.Named()
+	for n, name := range upstreamApps {
+		if a.IsService() || t.sandboxNames[name] != "" { // the upstream is in the sandbox anyway, as are all services of a stack
 			continue
 		}
 
@@ -41,15 +42,17 @@ func (t *trial) chooseUpstreams() {
 			continue
 		}
 
-		t.names[name], t.upstreams = fmt.Sprintf("%s-up%d", t.name, n), append(t.upstreams, serving...)
+		t.sandboxNames[name] = fmt.Sprintf("%s-up%d", t.name, n)
+		t.upstreamInstances = append(t.upstreamInstances, serving...)
 		for _, raw := range serving {
 			t.devicesOfCopy(raw, nil) // called only to record the features that the copy lacks
 		}
 	}
 }
 
+// nameOfCopy returns the name of an upstream instance in the sandbox: the instance's name, with the part for the App replaced.
 func (t *trial) nameOfCopy(raw incus.Instance) string {
-	return t.names[raw.Config[app.KeyApp]] + strings.TrimPrefix(raw.Name, raw.Config[app.KeyApp])
+	return t.sandboxNames[raw.Config[app.KeyApp]] + strings.TrimPrefix(raw.Name, raw.Config[app.KeyApp])
 }
 
 // renameUpstreams points the sandbox's request to the copies of the live App's upstreams. Upstreams without a copy are dropped.
@@ -58,12 +61,12 @@ func (t *trial) renameUpstreams(live plan.Request, sandboxed *plan.Request) {
 	sandboxed.Others.Upstreams = map[string]plan.DesiredState{}
 	sandboxed.Start.Loose = nil
 	for key, upstream := range live.App.Upstreams {
-		name := t.names[upstream.App]
+		name := t.sandboxNames[upstream.App]
 		if name == "" {
 			continue
 		}
-		sandboxed.App.Upstreams[key] = (renderer.Upstream{App: name})
-		if slices.Contains(live.Start.Loose, upstream.App) {
+		sandboxed.App.Upstreams[key] = renderer.Upstream{App: name}
+		if slices.Contains(live.Start.Loose, upstream.App) { // the App doesn't wait for this upstream to become healthy
 			sandboxed.Start.Loose = append(sandboxed.Start.Loose, name)
 		}
 		if config, known := live.Others.Upstreams[upstream.App]; known {
@@ -73,7 +76,7 @@ func (t *trial) renameUpstreams(live plan.Request, sandboxed *plan.Request) {
 }
 
 // devicesOfCopy returns the device overrides for the copy of an upstream instance. Each managed volume is replaced with its counterpart in copies, or is
-// not mounted if it has no counterpart. The other devices go through seal.
+// not mounted if it has no counterpart. The other devices go through seal, which removes them or makes them read-only.
 func (t *trial) devicesOfCopy(raw incus.Instance, copies []volume.Stored) map[string]map[string]string {
 	appName := raw.Config[app.KeyApp]
 	rest := maps.Clone(raw.ExpandedDevices)
@@ -85,8 +88,8 @@ func (t *trial) devicesOfCopy(raw incus.Instance, copies []volume.Stored) map[st
 		}
 		overrides[name] = map[string]string{"type": "none"}
 		for _, v := range copies {
-			if v.Identity().Same(t.live.Volumes[live].Identity().For(t.names[appName])) {
-				source := v.Name + strings.TrimPrefix(rest[name]["source"], m.Volume)
+			if v.Identity().Same(t.live.Volumes[live].Identity().For(t.sandboxNames[appName])) {
+				source := v.Name + strings.TrimPrefix(rest[name]["source"], m.Volume) // keep the path within the volume
 				overrides[name] = inventory.Patched(rest[name], map[string]string{"pool": v.Pool, "source": source})
 			}
 		}
@@ -105,24 +108,27 @@ func (t *trial) devicesOfCopy(raw incus.Instance, copies []volume.Stored) map[st
 // copyUpstreams copies the selected upstream instances into the sandbox and starts them. copies lists the sandbox's volumes.
 func (t *trial) copyUpstreams(ctx context.Context, copies []volume.Stored) error {
 	instances := t.Engine.Instances()
-	for _, raw := range t.upstreams {
+	for _, raw := range t.upstreamInstances {
 		post := incus.InstancesPost{Name: t.nameOfCopy(raw), Type: raw.Type, Source: incus.InstanceSource{Type: "copy", Source: raw.Name, InstanceOnly: true}}
 		post.Source.AllowInconsistent = true // otherwise Incus freezes the original in some pools
 		post.Profiles = raw.Profiles
 		post.Devices = t.devicesOfCopy(raw, copies)
 
-		post.Config = maps.Clone(t.config)
-		post.Config[app.KeyApp] = t.names[raw.Config[app.KeyApp]]
-		// Clear these keys explicitly, because Incus copies every key that the request doesn't set.
+		post.Config = maps.Clone(t.commonConfig)
+		post.Config[app.KeyApp] = t.sandboxNames[raw.Config[app.KeyApp]]
+		// The copy must not have the backups, ports, addresses and upstreams of the original. Clear these keys explicitly, because Incus copies every key
+		// that the request doesn't set.
 		for _, key := range []string{app.KeyBackup, app.KeyPorts, app.KeyUses, app.KeyBinding, app.KeyFloating} {
 			post.Config[key] = ""
 		}
 		post.Config[app.KeyHaltedBackup] = ""
-		post.Config[renderer.SignalKey] = logs.Without(raw.Config[renderer.SignalKey])
-		if raw.Config[renderer.SignalKey] != "" {
+		const rawLXC = renderer.SignalKey
+		post.Config[rawLXC] = logs.Without(raw.Config[rawLXC]) // remove the lines for the log volume, which the copy lacks
+		if raw.Config[rawLXC] != "" {
 			t.keepHostName(post.Config, raw.ExpandedConfig, raw.Name)
 		}
 
+		// Only the copy of an instance from an OCI image gets this key, and keeps the IPv6 setting from devicesOfCopy.
 		const ociKey = "volatile.container.oci"
 		post.Config[ociKey] = raw.Config[ociKey]
 		if raw.Config[ociKey] == "" {
