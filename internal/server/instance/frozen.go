@@ -43,7 +43,8 @@ func (c *Client) WhileFrozen(ctx context.Context, names []string, timeout time.D
 	}
 	cancelErr, thawErr := context.Cause(ctx), c.Thaw(detached, names)
 	pause := c.Clock.Now().Sub(began)
-	if <-done; cancelErr != nil { // thaw again, because a freeze request may have completed after the first thaw
+	<-done
+	if cancelErr != nil { // thaw again, because a freeze request may have completed after the first thaw
 		return pause, errors.Join(cancelErr, c.Thaw(detached, names))
 	}
 	return pause, errors.Join(workErr, thawErr)
@@ -51,7 +52,8 @@ func (c *Client) WhileFrozen(ctx context.Context, names []string, timeout time.D
 
 // freeze freezes an instance. It succeeds if the instance is already frozen or is stopped.
 func (c *Client) freeze(ctx context.Context, name string) error {
-	err := c.setState(ctx, name, "freeze", 0, false)
+	const noTimeout, force = 0, false
+	err := c.setState(ctx, name, "freeze", noTimeout, force)
 	if err == nil {
 		return nil
 	}
@@ -83,7 +85,8 @@ func (c *Client) Thaw(ctx context.Context, names []string) error {
 				return nil
 			}
 			current, _, readErr := c.Incus.GetInstance(ctx, name)
-			if errors.Is(readErr, incus.ErrNotFound) || (readErr == nil && (current.Running() || current.Status == incus.StatusStopped)) {
+			isNotFrozen := readErr == nil && (current.Running() || current.Status == incus.StatusStopped)
+			if errors.Is(readErr, incus.ErrNotFound) || isNotFrozen {
 				return nil
 			}
 			return fmt.Errorf("could not thaw %s: %w", name, err)

@@ -35,8 +35,8 @@ func (c *Client) Health(ctx context.Context, raw incus.Instance) launcher.Health
 	ctx, stop := context.WithTimeout(ctx, retry.ShortCheckTimeout)
 	defer stop()
 	var found launcher.Health
-	text, _, _ := c.ReadFile(ctx, raw.Name, launcher.HealthFile)
-	isValid := json.Unmarshal([]byte(text), &found) == nil // don't trust the file, because the service can write to it
+	text, _, _ := c.ReadFile(ctx, raw.Name, launcher.HealthFile) // after an error, the text is invalid
+	isValid := json.Unmarshal([]byte(text), &found) == nil       // don't trust the file, because the service can write to it
 	if !isValid || !slices.Contains([]launcher.Status{launcher.Starting, launcher.Healthy, launcher.Unhealthy}, found.Status) {
 		return launcher.Health{Status: launcher.Unknown}
 	}

@@ -20,6 +20,7 @@ func (c *Client) runHooks(ctx context.Context, raw *incus.Instance, kind string)
 	settings, _ := launcher.Parse(raw.Config[launcher.Key])
 	process := renderer.ProcessOf(raw.Config)
 	for n := range settings.Hooks(kind) {
+		// The launcher, the provider's program in the container, has the hooks in its settings, and runs the one with the given index.
 		command := []string{launcher.Path, kind, strconv.Itoa(n)}
 		result, err := c.Exec(ctx, raw.Name, incus.ExecPost{Command: command, User: process.UID, Group: process.GID, Cwd: process.Dir})
 		if err == nil && result.ExitCode != 0 {

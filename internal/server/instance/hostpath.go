@@ -23,7 +23,7 @@ import (
 // an empty instance with one disk for each path. The last disk has an impossible source, so that the request always fails and leaves nothing behind.
 func (c *Client) MissingHostPath(ctx context.Context, node string, config map[string]string, devices map[string]map[string]string) (device, path string) {
 	post := incus.InstancesPost{Name: "homelab-ops-check-" + strings.ToLower(rand.Text()), Type: "container", Source: incus.InstanceSource{Type: "none"}}
-	post.Profiles = []string{}
+	post.Profiles = []string{} // not even the default profile
 	post.Config = map[string]string{}
 	post.Devices = map[string]map[string]string{}
 	for _, key := range []string{"limits.cpu", "limits.memory", "limits.processes"} { // a project with limits requires these keys
@@ -49,7 +49,7 @@ func (c *Client) MissingHostPath(ctx context.Context, node string, config map[st
 	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout)
 	defer stop()
 	err := c.create(ctx, node, post, &Creation{})
-	if err == nil {
+	if err == nil { // not expected, because of the last disk
 		err = c.Discard(ctx, post.Name)
 	}
 
@@ -69,7 +69,8 @@ func (c *Client) MissingHostPath(ctx context.Context, node string, config map[st
 func (c *Client) ExcuseMissingPaths(ctx context.Context, node string, i *inventory.Instance, config map[string]string, next map[string]map[string]string,
 ) ([]string, error) {
 	unchecked := maps.Clone(i.Devices)
-	// Devices that the launcher waits for are optional in Incus, so check them as the user configured them.
+	// The launcher (the provider's program that starts the container's software) waits for some devices itself. Those were made optional in Incus, so
+	// check them as the user configured them.
 	for name, device := range unchecked {
 		if device[launcher.AwaitedKey] != "" {
 			unchecked[name] = app.AsWritten(device)
@@ -107,11 +108,11 @@ func (c *Client) ExcuseMissingPaths(ctx context.Context, node string, i *invento
 // RequiredPath returns the host path that must exist for a device to start, or "" if the device requires none.
 func RequiredPath(device map[string]string) string {
 	switch kind := device["type"]; {
-	case device["required"] != "" && !app.IsTrue(device["required"]), app.IsTrue(device["optional"]):
+	case device["required"] != "" && !app.IsTrue(device["required"]), app.IsTrue(device["optional"]): // the device is optional
 		return ""
 	case app.IsHostPath(device):
 		return device["source"]
-	case (kind == "unix-char" || kind == "unix-block") && (device["major"] == "" || device["minor"] == ""):
+	case (kind == "unix-char" || kind == "unix-block") && (device["major"] == "" || device["minor"] == ""): // Incus reads the numbers from the host's file
 		return cmp.Or(device["source"], device["path"])
 	}
 	return ""

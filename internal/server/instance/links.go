@@ -13,7 +13,7 @@ import (
 // Disk holds the mount path of a container's disk device.
 type Disk struct {
 	Path    string // the path in the instance's configuration
-	Written string // the path as the user wrote it; see renderer.App.WrittenPaths
+	Written string // the path as the user wrote it, before the provider adjusted it
 }
 
 // FollowLinks resolves symbolic links in the mount paths of a stopped container, as Docker does, and moves each disk to its resolved path. This is

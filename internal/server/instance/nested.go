@@ -13,8 +13,7 @@ import (
 )
 
 // This file handles disks that are mounted inside other disks. Incus cannot mount a disk below an ID-mapped mount. Such a disk is attached at a
-// staging path instead, and the launcher (the provider's program that starts the container's software) mounts it at its real path. See
-// launcher.Nested.
+// staging path instead, and the launcher (the provider's program that starts the container's software) mounts it at its real path.
 
 // HasNestedDisks reports whether any disk is mounted inside another disk, not counting the root disk.
 func HasNestedDisks(devices map[string]map[string]string) bool {
@@ -54,7 +53,7 @@ func (c *Client) NestDisks(ctx context.Context, name string) error {
 
 // disksToStage returns the names of the disks that are below an ID-mapped disk, except for those that cannot be mounted from a staging path.
 func (c *Client) disksToStage(ctx context.Context, raw *incus.Instance) (names []string, err error) {
-	if app.IsTrue(raw.ExpandedConfig["security.privileged"]) {
+	if app.IsTrue(raw.ExpandedConfig["security.privileged"]) { // a privileged container has no ID mapping
 		return nil, nil
 	}
 
@@ -76,6 +75,7 @@ func (c *Client) disksToStage(ctx context.Context, raw *incus.Instance) (names [
 	settings, _ := launcher.Parse(raw.Config[launcher.Key])
 	return slices.DeleteFunc(names, func(name string) bool {
 		disk := app.AsWritten(raw.Devices[name])
+		// Neither the placeholder on which a network share is mounted later, nor an overlay of the files at its path, can be staged.
 		awaitsShare := slices.ContainsFunc(settings.Shares, func(share launcher.Share) bool { return share.Path == disk["path"] })
 		return awaitsShare || disk["source"] == "tmpfs-overlay:"
 	}), nil
@@ -83,7 +83,7 @@ func (c *Client) disksToStage(ctx context.Context, raw *incus.Instance) (names [
 
 // isIDMapped reports whether a disk is mounted with shifted user and group IDs.
 func (c *Client) isIDMapped(ctx context.Context, raw *incus.Instance, disk map[string]string) (bool, error) {
-	if disk["pool"] == "" {
+	if disk["pool"] == "" { // a path of the host
 		return app.IsTrue(disk["shift"]), nil
 	}
 

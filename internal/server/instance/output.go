@@ -23,6 +23,12 @@ import (
 // consoleTries limits the attempts to read an instance's console log. Incus 7.0 rejects the request while the instance is stopping.
 const consoleTries = 5
 
+// The values of readLog's parameter skipRuns.
+const (
+	latestRun   = 0
+	previousRun = 1
+)
+
 // LastOutput returns the last lines of an instance's output, or of its cloud-init log. It returns "" if it can't read them.
 func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool) string {
 	read := c.Incus.GetInstanceConsole
@@ -35,7 +41,8 @@ func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool
 	ctx, stop := context.WithTimeout(ctx, retry.OutputTimeout)
 	defer stop()
 	output, err := read(ctx, instance)
-	// An empty console may only be temporary: each automatic restart empties it, and so does the log volume's hook for a moment after a stop.
+	// An empty console may only be temporary: each automatic restart empties it. For a moment after a stop, so does the LXC hook that ends the
+	// redirection of the console into the log volume.
 	mayAppearLater := func() bool {
 		raw, _, err := c.Incus.GetInstance(ctx, instance)
 		return err == nil && (!raw.Running() || app.IsTrue(raw.ExpandedConfig[renderer.RestartKey]))
@@ -46,8 +53,8 @@ func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool
 	}
 
 	// Prefer the log if it includes the console's text. The console only has the output since it was last read, but the log may be incomplete if its
-	// disk was full.
-	logged, logErr := c.readLog(ctx, instance, 0)
+	// disk was full. Also prefer it if the console only announces a delay before the next restart.
+	logged, logErr := c.readLog(ctx, instance, latestRun)
 	if strings.Contains(logged, output) || launcher.IsOnlyPause(output) {
 		output = cmp.Or(logged, output)
 	}
@@ -62,11 +69,12 @@ func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool
 // OutputAtExit is like LastOutput, for a container whose program has exited. If Incus has restarted the container, the console only shows the new
 // run, so the output of the previous run is taken from the log.
 func (c *Client) OutputAtExit(ctx context.Context, instance string) string {
-	console := c.LastOutput(ctx, instance, false) // read this first, because Incus may restart the container at any moment
+	const cloudInit = false
+	console := c.LastOutput(ctx, instance, cloudInit) // read this first, because Incus may restart the container at any moment
 
 	ctx, stop := context.WithTimeout(ctx, retry.OutputTimeout)
 	defer stop()
-	ended, err := c.readLog(ctx, instance, 1)
+	ended, err := c.readLog(ctx, instance, previousRun)
 	if err != nil {
 		c.Log(ctx, "could not read the log of an instance", map[string]any{"instance": instance, "error": err.Error()})
 	}
@@ -79,12 +87,12 @@ func (c *Client) OutputAtExit(ctx context.Context, instance string) string {
 // LoggedOutput returns the end of a running container's log, or "" if the log cannot be read. Unlike LastOutput, it does not empty the console. It
 // does not mask secrets, so the result must not be used in messages.
 func (c *Client) LoggedOutput(ctx context.Context, instance string) string {
-	output, _ := c.readLog(ctx, instance, 0)
+	output, _ := c.readLog(ctx, instance, latestRun)
 	return output
 }
 
 // readLog returns the end of the log of a running container's latest run, or "" if there is no log. It ignores the newest skipRuns runs, and runs in
-// which the launcher has only announced a restart delay.
+// which the launcher (the provider's program that starts the container's software) has only announced a restart delay.
 //
 // The log is more reliable than the console. In Incus 7.0.2, reading a long console output sometimes fails with "message too long", and even a failed
 // read empties the console.
@@ -105,7 +113,7 @@ func (c *Client) readLog(ctx context.Context, instance string, skipRuns int) (st
 	names, err := files.Glob(launcher.LogFolder + "/*.log")
 	names = slices.DeleteFunc(names, func(name string) bool {
 		run, isRun := launcher.ParseRun(path.Base(name))
-		return !isRun || run.Generation != tags.Generation
+		return !isRun || run.Generation != tags.Generation // the volume also has the logs of the instances that this one has replaced
 	})
 	slices.Sort(names)
 	names = names[:max(0, len(names)-skipRuns)]

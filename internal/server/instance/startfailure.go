@@ -15,7 +15,7 @@ import (
 
 // explainStart adds the cause to the error of a failed start, for which Incus only reports LXC's exit status. It returns other errors unchanged.
 func (c *Client) explainStart(ctx context.Context, name string, err error) error {
-	var failed *incus.Error
+	var failed *incus.Error // forkstart and forklxc are the subcommands with which Incus runs LXC
 	if !errors.As(err, &failed) || (!strings.Contains(failed.Message, "forkstart") && !strings.Contains(failed.Message, "forklxc")) {
 		return err
 	}

@@ -30,7 +30,7 @@ func (c *Client) WhileSteady(ctx context.Context, name string, write func() erro
 	}
 
 	_, err = c.disableRestarts(ctx, name)
-	isAlive := raw.Running() || c.isRunning(ctx, name)
+	isAlive := raw.Running() || c.isRunning(ctx, name) // it ran before, or a restart has completed in the meantime
 	if err == nil && isAlive {
 		err = c.Clock.Sleep(ctx, retry.RestartTimeout) // Incus reports the instance as running before it starts the proxy devices
 	}
@@ -46,7 +46,7 @@ func (c *Client) mayRestart(raw *incus.Instance) bool {
 	if !app.IsTrue(raw.ExpandedConfig[renderer.RestartKey]) || raw.Status == incus.StatusFrozen {
 		return false
 	}
-	if !raw.Running() {
+	if !raw.Running() { // Incus reports a restarting instance as stopped
 		return true
 	}
 
@@ -68,7 +68,8 @@ func (c *Client) resumeAfterWrite(ctx context.Context, name string, wasAlive boo
 
 	// The start fails if the program exits immediately. That is only a warning, so that it does not block the update or rollback that replaces the
 	// broken program.
-	if err := c.setState(ctx, name, "start", 0, false); err != nil && c.Warn != nil {
+	const noTimeout, force = 0, false
+	if err := c.setState(ctx, name, "start", noTimeout, force); err != nil && c.Warn != nil {
 		c.Warn("Instance not started", "instance %s crashed while its ports were changed, and could not be started: %s\n"+
 			"Unless this apply has replaced it, it is stopped. Fix the cause, and apply again.", name, err)
 	}

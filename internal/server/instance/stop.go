@@ -19,6 +19,12 @@ import (
 // This file stops instances. A stop request alone does not end a crash loop: if the software exits at the same time, Incus 6.0 and 7.0 report success
 // or "already stopped", and then restart the instance. Every stop therefore first turns off boot.autorestart, and Start turns it back on.
 
+// The values of setState's parameter force. A forced stop takes no timeout.
+const (
+	gracefully = false
+	byForce    = true
+)
+
 // Stop stops an instance, by force and with a warning if it doesn't stop in time. It succeeds if the instance is already stopped or gone.
 func (c *Client) Stop(ctx context.Context, name string, vm bool) error {
 	return c.StopAndNotify(ctx, name, vm, nil)
@@ -46,8 +52,9 @@ func (c *Client) StopAndNotify(ctx context.Context, name string, vm bool, exited
 		return err
 	}
 
-	// Incus 6.0.4 refuses a forced stop if the instance is just finishing its graceful stop.
-	switch forceErr := c.setState(ctx, name, "stop", 0, true); {
+	// The graceful stop has failed, so use force. Incus 6.0.4 refuses that if the instance is just finishing its graceful stop, so after an error, wait
+	// briefly for the instance to stop.
+	switch forceErr := c.setState(ctx, name, "stop", 0, byForce); {
 	case forceErr == nil:
 		c.warnOfKill(raw, timeout)
 	case !errors.Is(forceErr, incus.ErrNotFound) && !c.soon(ctx, func() bool { return c.isStopped(ctx, name) }):
@@ -62,7 +69,9 @@ func (c *Client) StopCleanly(ctx context.Context, name string) error {
 	if raw == nil {
 		return err
 	}
-	if err := c.setState(ctx, name, "stop", max(retry.CleanStopTimeout, c.stopTimeoutFor(raw, false)), false); err != nil && !c.isStopped(ctx, name) {
+	const vm = false
+	timeout := max(retry.CleanStopTimeout, c.stopTimeoutFor(raw, vm))
+	if err := c.setState(ctx, name, "stop", timeout, gracefully); err != nil && !c.isStopped(ctx, name) {
 		return err
 	}
 	return nil
@@ -74,7 +83,7 @@ func (c *Client) Kill(ctx context.Context, name string) error {
 	if raw == nil {
 		return err
 	}
-	if err = c.setState(ctx, name, "stop", 0, true); errors.Is(err, incus.ErrNotFound) || errors.Is(err, incus.ErrNoChange) {
+	if err = c.setState(ctx, name, "stop", 0, byForce); errors.Is(err, incus.ErrNotFound) || errors.Is(err, incus.ErrNoChange) {
 		return nil
 	}
 	return err
@@ -92,7 +101,7 @@ func (c *Client) stopTimeoutFor(raw *incus.Instance, vm bool) time.Duration {
 		standard = retry.VMStopTimeout
 	}
 	switch own := seconds(raw.Config[app.KeyStopTimeout]); {
-	case c.StopTimeout > 0:
+	case c.StopTimeout > 0: // from the configuration that is being applied
 		return c.StopTimeout
 	case own > 0:
 		return own
@@ -105,7 +114,7 @@ func (c *Client) stopTimeoutFor(raw *incus.Instance, vm bool) time.Duration {
 func (c *Client) shutDown(ctx context.Context, name string, timeout time.Duration) error {
 	end := c.Clock.Now().Add(timeout)
 	for left := timeout; ; {
-		err := c.setState(ctx, name, "stop", left, false)
+		err := c.setState(ctx, name, "stop", left, gracefully)
 		nothingToStop := errors.Is(err, incus.ErrNotFound) || errors.Is(err, incus.ErrNoChange)
 		if err == nil || nothingToStop || (ctx.Err() == nil && c.isStopped(ctx, name)) {
 			return nil
@@ -126,6 +135,7 @@ func (c *Client) warnOfKill(raw *incus.Instance, timeout time.Duration) {
 		lost = "The data on its volumes, and any snapshot taken after the stop, may be incomplete."
 	}
 	initAdvice := ""
+	// Without an init process, a command that is set in raw.lxc (SignalKey) runs as process 1.
 	if settings, _ := launcher.Parse(raw.Config[launcher.Key]); !settings.Init && lxc.SetsCommand(raw.Config[renderer.SignalKey]) {
 		initAdvice = ", or init = true: process 1 ignores each signal for which it has no handler"
 	}
@@ -160,7 +170,7 @@ func (c *Client) disableRestarts(ctx context.Context, name string) (*incus.Insta
 		}
 	}
 	if err != nil {
-		_, err = retry.Gone(err)
+		_, err = retry.Gone(err) // "not found" is no error
 		return nil, err
 	}
 	return raw, nil
@@ -212,7 +222,7 @@ func (c *Client) isStopped(ctx context.Context, name string) bool {
 // crash can take longer than awaitRestart waits.
 func (c *Client) stopLateRestart(ctx context.Context, name string) bool {
 	raw, _, err := c.Incus.GetInstance(ctx, name)
-	if err != nil || !raw.Running() || raw.Config[app.KeyPaused] == "" {
+	if err != nil || !raw.Running() || raw.Config[app.KeyPaused] == "" { // Stop sets that tag, and a deliberate Start removes it
 		return false
 	}
 	c.Log(ctx, name+" has started by itself after its stop; stop it again", nil)
