@@ -12,7 +12,7 @@ import (
 
 // Point is a mounted file system.
 type Point struct {
-	Path string // relative to the folder that was passed to Below, which is "/"
+	Path string // relative to the folder that was passed to Below; "/" is that folder itself
 	Kind string // file system type
 }
 
@@ -29,11 +29,11 @@ func Below(ctx context.Context, server Incus, instance, folder string) ([]Point,
 		return nil, err
 	}
 
-	all := []Point{{"/", mounts.mountAt(folder).kind}}
+	all := []Point{{"/", mounts.mountAt(folder).fsType}}
 	for _, e := range mounts.entries {
-		rest, isBelow := strings.CutPrefix(e.point, folder+"/")
-		if isBelow && mounts.isVisible(e) && !strings.Contains(e.point, "/.zfs/") {
-			all = append(all, Point{path.Join("/", rest), e.kind})
+		rest, isBelow := strings.CutPrefix(e.mountPoint, folder+"/")
+		if isBelow && mounts.isVisible(e) && !strings.Contains(e.mountPoint, "/.zfs/") {
+			all = append(all, Point{path.Join("/", rest), e.fsType})
 		}
 	}
 	slices.SortFunc(all, func(a, b Point) int { return strings.Compare(a.Path, b.Path) })

@@ -53,7 +53,7 @@ func Find(ctx context.Context, server Incus, i *inventory.Instance, files []rend
 
 	var all []Hidden
 	for _, d := range own {
-		if mounts.mountAt(d.path).point != d.path { // Incus follows symbolic links when it adds a disk to a running container
+		if mounts.mountAt(d.path).mountPoint != d.path { // Incus follows symbolic links when it adds a disk to a running container
 			d.path = container.Resolve(d.path)
 		}
 		all = append(all, mounts.checkDisk(d, i)...)
@@ -61,7 +61,7 @@ func Find(ctx context.Context, server Incus, i *inventory.Instance, files []rend
 
 	for _, f := range files {
 		covering := mounts.mountAt(path.Join(container.Resolve(path.Dir(f.Path)), path.Base(f.Path)))
-		if covering.point == "/" {
+		if covering.mountPoint == "/" { // no mount covers the file
 			continue
 		}
 		// The file is below a mount, but that mount may still show it, as an overlay does.
@@ -71,8 +71,8 @@ func Find(ctx context.Context, server Incus, i *inventory.Instance, files []rend
 		}
 		if err != nil || content != f.Content {
 			all = append(all, Hidden{
-				Problem: fmt.Sprintf("a mount of type %s at %s hides the file %s", covering.kind, covering.point, f.Path),
-				Advice:  "Choose a path outside " + covering.point,
+				Problem: fmt.Sprintf("a mount of type %s at %s hides the file %s", covering.fsType, covering.mountPoint, f.Path),
+				Advice:  "Choose a path outside " + covering.mountPoint,
 			})
 		}
 	}
@@ -83,29 +83,30 @@ func Find(ctx context.Context, server Incus, i *inventory.Instance, files []rend
 func (t table) checkDisk(d disk, i *inventory.Instance) []Hidden {
 	covering := t.mountAt(d.path)
 	switch {
-	case covering.inMemory() && (covering.point != d.path || d.volume):
-		problem := fmt.Sprintf("a tmpfs at %s hides %s, so its data is only in memory", covering.point, d)
-		advice := "Choose a path outside " + covering.point
-		isImageVolume := i.IsContainerImage() && covering.point != d.path && covering.source == volumeSource && covering.point != runPath
+	// A tmpfs is mounted above the disk, or in place of a volume. At the path of a host folder, a tmpfs may be that folder itself.
+	case covering.isTmpfs() && (covering.mountPoint != d.path || d.isVolume):
+		problem := fmt.Sprintf("a tmpfs at %s hides %s, so its data is only in memory", covering.mountPoint, d)
+		advice := "Choose a path outside " + covering.mountPoint
+		isImageVolume := i.IsContainerImage() && covering.mountPoint != d.path && covering.source == volumeSource && covering.mountPoint != runPath
 		if isImageVolume {
-			advice = volumeAdvice(covering.point)
+			advice = volumeAdvice(covering.mountPoint)
 		}
-		losesData := !d.readOnly && (d.volume || covering.point != runPath)
+		losesData := !d.readOnly && (d.isVolume || covering.mountPoint != runPath)
 		return []Hidden{{Problem: problem, Advice: advice, InMemory: losesData}}
-	case covering.point == "/":
+	case covering.mountPoint == "/": // nothing is mounted at or above the path
 		return []Hidden{{Problem: fmt.Sprintf("%s is not mounted", d), Advice: "Check that the software doesn't unmount it"}}
-	case covering.point != d.path:
-		problem := fmt.Sprintf("a mount of type %s at %s hides %s", covering.kind, covering.point, d)
-		return []Hidden{{Problem: problem, Advice: "Choose a path outside " + covering.point}}
+	case covering.mountPoint != d.path: // another file system is mounted above the disk
+		problem := fmt.Sprintf("a mount of type %s at %s hides %s", covering.fsType, covering.mountPoint, d)
+		return []Hidden{{Problem: problem, Advice: "Choose a path outside " + covering.mountPoint}}
 	}
 
 	// The disk itself is visible, but Incus may have mounted a tmpfs on a folder in it.
 	var all []Hidden
 	for _, e := range t.children(covering) {
-		isImageVolume := i.IsContainerImage() && e.inMemory() && e.source == volumeSource
-		if isImageVolume && t.isVisible(e) && !hasConfiguredMount(i, e.point) {
-			problem := fmt.Sprintf("a tmpfs covers %s in %s, so the data in that folder is only in memory", e.point, d)
-			all = append(all, Hidden{Problem: problem, Advice: volumeAdvice(e.point), InMemory: true})
+		isImageVolume := i.IsContainerImage() && e.isTmpfs() && e.source == volumeSource
+		if isImageVolume && t.isVisible(e) && !hasConfiguredMount(i, e.mountPoint) {
+			problem := fmt.Sprintf("a tmpfs covers %s in %s, so the data in that folder is only in memory", e.mountPoint, d)
+			all = append(all, Hidden{Problem: problem, Advice: volumeAdvice(e.mountPoint), InMemory: true})
 		}
 	}
 	return all
@@ -131,7 +132,8 @@ func hasConfiguredMount(i *inventory.Instance, point string) bool {
 			return true
 		}
 	}
-	for line := range strings.Lines(i.Config[renderer.SignalKey]) {
+	rawLXC := i.Config[renderer.SignalKey]
+	for line := range strings.Lines(rawLXC) { // the second field of lxc.mount.entry is the mount point
 		key, value, _ := strings.Cut(line, "=")
 		if fields := strings.Fields(value); strings.TrimSpace(key) == "lxc.mount.entry" && len(fields) > 1 && path.Join("/", fields[1]) == point {
 			return true
@@ -143,12 +145,12 @@ func hasConfiguredMount(i *inventory.Instance, point string) bool {
 // disk is a device that Incus mounts in a container.
 type disk struct {
 	name, path string
-	volume     bool // a custom volume, rather than a folder or file of the host
+	isVolume   bool // a custom volume, rather than a folder or file of the host
 	readOnly   bool
 }
 
 func (d disk) String() string {
-	if d.volume {
+	if d.isVolume {
 		return fmt.Sprintf("volume %q at %s", d.name, d.path)
 	}
 	return fmt.Sprintf("device %q at %s", d.name, d.path)
@@ -162,13 +164,14 @@ func requiredDisks(devices map[string]map[string]string) []disk {
 		at := pathOf(device)
 		optional := isFalse(device["required"]) || isFalse(device["attached"]) || (device["optional"] != "" && !isFalse(device["optional"]))
 		if device["type"] == "disk" && at != "/" && !optional {
-			all = append(all, disk{name: name, path: at, volume: device["pool"] != "", readOnly: app.IsTrue(device["readonly"])})
+			all = append(all, disk{name: name, path: at, isVolume: device["pool"] != "", readOnly: app.IsTrue(device["readonly"])})
 		}
 	}
 	return all
 }
 
-// pathOf returns the path at which the software sees a disk. For a nested disk, this differs from the device's path; see launcher.Nested.
+// pathOf returns the path at which the software sees a disk. A disk inside another disk may be attached at a staging path, from which the provider's
+// launcher mounts it at its real path when the container starts.
 func pathOf(device map[string]string) string {
 	return launcher.FinalPath(path.Join("/", device["path"]))
 }

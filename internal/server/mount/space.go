@@ -50,37 +50,38 @@ func ReadSpaces(ctx context.Context, server Incus, instance string, paths []stri
 
 	for _, e := range mounts.entries {
 		// Find the closest requested path that contains this mount.
-		top := e.point
+		top := e.mountPoint
 		for requested[top] == "" && path.Dir(top) != top {
 			top = path.Dir(top)
 		}
-		isSystemMount := top == "/" && e.point != "/" // a request for "/" does not include the mounts below it, such as /proc
+		isSystemMount := top == "/" && e.mountPoint != "/" // a request for "/" does not include the mounts below it, such as /proc
 		if requested[top] == "" || isSystemMount || !e.isMeasurable() || !mounts.isVisible(e) {
 			continue
 		}
 
+		// Leave out a mount that may not be read. After any other error, the zero Space shows that the file system did not respond.
 		if space, err := measure(container, e); !errors.Is(err, fs.ErrPermission) {
-			all[requested[top]][strings.TrimPrefix(e.point, top)] = space
+			all[requested[top]][strings.TrimPrefix(e.mountPoint, top)] = space
 		}
 	}
 	return all, ctx.Err()
 }
 
 // isMeasurable reports whether a mount is writable and safe to measure. Accessing an autofs mount point would trigger a mount.
-func (e entry) isMeasurable() bool { return !e.isReadOnly && e.kind != "autofs" }
+func (e entry) isMeasurable() bool { return !e.isReadOnly && e.fsType != "autofs" }
 
 func measure(container *incus.InstanceFiles, e entry) (Space, error) {
 	if used, limit := readQuota(container, e); limit > 0 {
-		return Space{Kind: e.kind, Device: e.device, Size: limit, Used: used, Free: limit - min(used, limit), HasQuota: true}, nil
+		return Space{Kind: e.fsType, Device: e.device, Size: limit, Used: used, Free: limit - min(used, limit), HasQuota: true}, nil
 	}
 
-	found, err := container.StatFS(e.point)
+	found, err := container.StatFS(e.mountPoint)
 	if err != nil {
 		return Space{}, err
 	}
-	s := Space{Kind: e.kind, Device: e.device, Size: found.TotalSpace(), Free: found.Bavail * found.Frsize}
+	s := Space{Kind: e.fsType, Device: e.device, Size: found.TotalSpace(), Free: found.Bavail * found.Frsize}
 	s.Used = s.Size - found.FreeSpace()
-	if strings.HasPrefix(e.kind, "ext") { // other file systems allocate inodes on demand, or report made-up numbers
+	if strings.HasPrefix(e.fsType, "ext") { // other file systems allocate inodes on demand, or report made-up numbers
 		s.FilePercent = int(100 * (found.Files - found.Ffree) / max(found.Files, 1))
 	}
 	return s, nil
@@ -97,7 +98,7 @@ func readQuota(container *incus.InstanceFiles, e entry) (used, limit uint64) {
 		return 0, 0
 	}
 
-	group := path.Join(btrfsFolder(container, e.source), "qgroups", "0_"+id[1])
+	group := path.Join(btrfsFolder(container, e.source), "qgroups", "0_"+id[1]) // a subvolume's quota group is 0/ID
 	read := func(name string) uint64 {
 		text, _ := container.Read(path.Join(group, name)) // quotas may be off
 		number, _ := strconv.ParseUint(strings.TrimSpace(text), 10, 64)

@@ -15,16 +15,16 @@ const tablePath = "/proc/1/mountinfo"
 type entry struct {
 	id, parent string
 	root       string // the mounted folder, relative to its file system
-	point      string // where it is mounted
-	kind       string // type of the file system
+	mountPoint string // where it is mounted
+	fsType     string // type of the file system
 	source     string
 	device     string // major:minor number of the file system
 	isReadOnly bool
 	options    string // options of the file system, rather than of this mount
 }
 
-// inMemory reports whether the mount is a whole tmpfs, rather than a folder that is stored on one.
-func (e entry) inMemory() bool { return e.kind == "tmpfs" && e.root == "/" }
+// isTmpfs reports whether the mount is a whole tmpfs, rather than a folder that is stored on one.
+func (e entry) isTmpfs() bool { return e.fsType == "tmpfs" && e.root == "/" }
 
 // table is the mount table of a container. Its entries are ordered oldest first.
 type table struct {
@@ -32,23 +32,25 @@ type table struct {
 	entries []entry
 }
 
+// unescape decodes the characters that the kernel writes as octal escapes in a path.
 var unescape = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 
 // parseTable parses the contents of tablePath.
 func parseTable(text string) (table, error) {
 	var t table
 	for line := range strings.Lines(text) {
+		// A line is: ID PARENT MAJOR:MINOR ROOT POINT MOUNT-OPTIONS ... - TYPE SOURCE OPTIONS
 		mount, filesystem, _ := strings.Cut(line, " - ")
 		m, f := strings.Split(mount, " "), strings.Split(filesystem, " ")
 		if len(m) < 6 || len(f) < 3 {
 			continue
 		}
 		t.entries = append(t.entries, entry{
-			id: m[0], parent: m[1], root: m[3], point: unescape.Replace(m[4]), isReadOnly: strings.HasPrefix(m[5], "ro"),
-			device: m[2], kind: f[0], source: f[1], options: f[2],
+			id: m[0], parent: m[1], root: m[3], mountPoint: unescape.Replace(m[4]), isReadOnly: strings.HasPrefix(m[5], "ro"),
+			device: m[2], fsType: f[0], source: f[1], options: f[2],
 		})
 	}
-	n := slices.IndexFunc(t.entries, func(e entry) bool { return e.point == "/" })
+	n := slices.IndexFunc(t.entries, func(e entry) bool { return e.mountPoint == "/" })
 	if n < 0 {
 		return t, errors.New(tablePath + " lists no root file system")
 	}
@@ -60,10 +62,11 @@ func parseTable(text string) (table, error) {
 // folder hides older mounts below that folder.
 func (t table) mountAt(path string) entry {
 	current := t.root
-	for range t.entries {
+	for range t.entries { // each round descends by one mount, so this limit is enough
 		next := current
+		// Of the child mounts that contain the path, take the one nearest to the root, and of equals the newest.
 		for _, e := range t.children(current) {
-			if app.Within(path, e.point) && (next == current || len(e.point) <= len(next.point)) {
+			if app.Within(path, e.mountPoint) && (next == current || len(e.mountPoint) <= len(next.mountPoint)) {
 				next = e
 			}
 		}
@@ -76,7 +79,7 @@ func (t table) mountAt(path string) entry {
 }
 
 // isVisible reports whether no other mount hides e.
-func (t table) isVisible(e entry) bool { return t.mountAt(e.point) == e }
+func (t table) isVisible(e entry) bool { return t.mountAt(e.mountPoint) == e }
 
 // children returns the mounts whose mount points are in the file system of parent.
 func (t table) children(parent entry) []entry {

@@ -37,7 +37,7 @@ func TestMountsThatHideAVolume(t *testing.T) {
 			Config:  map[string]string{"image.type": "oci"},
 			Devices: map[string]map[string]string{"cache": {"type": "disk", "source": "tmpfs:", "path": "/srv/my data/cache/"}},
 		}
-		got := mounts.checkDisk(disk{name: "data", path: "/srv/my data", volume: true}, i)
+		got := mounts.checkDisk(disk{name: "data", path: "/srv/my data", isVolume: true}, i)
 		if (tc.want == "" && len(got) > 0) || (tc.want != "" && (len(got) != 1 || !strings.Contains(got[0].Problem, tc.want))) {
 			t.Errorf("%s: got %v, want %q", name, got, tc.want)
 		}
@@ -46,7 +46,7 @@ func TestMountsThatHideAVolume(t *testing.T) {
 
 func TestVolumeThatIsNotMounted(t *testing.T) {
 	mounts, _ := parseTable(withVolume)
-	got := mounts.checkDisk(disk{name: "logs", path: "/logs", volume: true}, &inventory.Instance{})
+	got := mounts.checkDisk(disk{name: "logs", path: "/logs", isVolume: true}, &inventory.Instance{})
 	if len(got) != 1 || got[0].Problem != `volume "logs" at /logs is not mounted` {
 		t.Errorf("got %v", got)
 	}
