@@ -43,7 +43,7 @@ type Findings struct {
 
 	Outage   error             // set if the cluster as a whole is not healthy
 	Members  map[string]Member // by instance name
-	Risks    map[string]string // see renderer.Inspection.Risks
+	Risks    map[string]string // describes each danger to a cluster that still works, under a stable key
 	Warnings app.Warnings
 }
 
@@ -66,7 +66,7 @@ func (c Checker) typeOf(a inventory.App) renderer.Renderer {
 	if a.First() == nil {
 		return nil
 	}
-	kind, _ := c.Types.Get(a.First().Tags.Type) // the monitor only includes the types that it can inspect
+	kind, _ := c.Types.Get(a.First().Tags.Type) // an unknown type is normal in the monitor, which only has the types that it can inspect
 	return kind
 }
 
@@ -80,7 +80,7 @@ func (c Checker) Inspect(ctx context.Context, a inventory.App, before Findings) 
 	ctx, stop := context.WithTimeout(ctx, inspectTimeout)
 	defer stop()
 
-	tracker := &accessTracker{}
+	tracker := &accessTracker{} // records whether a request has failed to reach its instance
 	cluster := clusterOf(kind, a)
 	cluster.Look = trackingProber{c.Look, tracker}
 	cluster.Machine = trackingMachine{c.Machine, tracker}
@@ -93,8 +93,8 @@ func (c Checker) Inspect(ctx context.Context, a inventory.App, before Findings) 
 		return Findings{IsUnknown: true}
 	}
 
-	e := evidence{app: a, class: kind.Type().Class, inspection: inspection, before: before, now: c.Clock.Now()}
-	if seeder, ok := kind.(renderer.Seeder); ok {
+	e := evidence{app: a, class: kind.Type().Class, inspection: inspection, previous: before, now: c.Clock.Now()}
+	if seeder, ok := kind.(renderer.Seeder); ok { // such a type knows the folder with a member's data
 		e.dataPath = seeder.Source(cluster.App).Path
 	}
 	return e.findings()
@@ -148,7 +148,8 @@ func (f Findings) brokenMembers() (names []string) {
 func (f Findings) MarkFaults(a inventory.App) {
 	for _, name := range f.brokenMembers() {
 		if _, i := a.Find(name); i != nil {
-			i.Fault = &inventory.Fault{KeepsVolumes: !f.Members[name].Expendable}
+			othersHaveItsData := f.Members[name].Expendable
+			i.Fault = &inventory.Fault{KeepsVolumes: !othersHaveItsData}
 		}
 	}
 }
@@ -156,7 +157,8 @@ func (f Findings) MarkFaults(a inventory.App) {
 // clusterOf reconstructs the description of the cluster, which the App type needs for an inspection, from the tags of the instances.
 func clusterOf(kind renderer.Renderer, a inventory.App) (c renderer.Cluster) {
 	config := a.First().Config
-	c.App, _ = renderer.ParseBinding(kind.Type(), config[app.KeyBinding]) // an App without upstreams has no binding
+	// The binding is a tag with the App's settings. An App that depends on no other App has none, so ignore the error.
+	c.App, _ = renderer.ParseBinding(kind.Type(), config[app.KeyBinding])
 	c.App.Name = a.Name
 	c.App.Config = config
 	c.App.Replicas = replicasOf(a)

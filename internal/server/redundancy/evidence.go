@@ -20,14 +20,14 @@ type evidence struct {
 	class      app.Class
 	dataPath   string // the folder with a member's data
 	inspection renderer.Inspection
-	before     Findings // result of the previous inspection
+	previous   Findings // result of the previous inspection
 	now        time.Time
 }
 
 // findings evaluates the evidence. A member is only rebuilt if the result marks it as Broken and not as starting.
 func (e evidence) findings() Findings {
 	switch {
-	case e.inspection.Outage != nil && slices.ContainsFunc(e.app.Instances(), e.isStarting):
+	case e.inspection.Outage != nil && slices.ContainsFunc(e.app.Instances(), e.isStarting): // the cluster may still be coming up
 		return Findings{IsUnknown: true}
 	case e.inspection.Outage != nil:
 		return Findings{Outage: e.inspection.Outage}
@@ -67,8 +67,8 @@ func (e evidence) evaluateMember(i *inventory.Instance) renderer.Member {
 	}
 
 	// Downgrade a Broken member if it is making progress, or if it cannot be rebuilt safely.
-	previousProgress := e.before.Members[i.Name].Progress
-	wouldLoseData := !m.Expendable && !e.hasDataVolume(i)
+	previousProgress := e.previous.Members[i.Name].Progress
+	wouldLoseData := !m.Expendable && !e.hasDataVolume(i) // a member is expendable if the others are certain to have all its data
 	switch {
 	case m.Condition != renderer.Broken:
 	case previousProgress > 0 && m.Progress > previousProgress:
@@ -89,7 +89,7 @@ func (e evidence) hasDataVolume(i *inventory.Instance) bool {
 	return false
 }
 
-// acceptsNewMember reports whether one member can be replaced. In etcd and Galera, that requires all other members to be healthy.
+// acceptsNewMember reports whether one member can be replaced. In a cluster with a quorum (etcd and Galera), that requires all other members to be healthy.
 func (e evidence) acceptsNewMember() bool {
 	healthy := 0
 	for _, m := range e.inspection.Members {

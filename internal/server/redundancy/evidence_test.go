@@ -82,10 +82,10 @@ func TestOnlyAMemberThatStaysBrokenIsRebuilt(t *testing.T) {
 			delete(e.inspection.Members, suspect)
 		}, "rebuilt, volumes kept"},
 		"replays": {func(e *evidence, _ *inventory.Instance) {
-			e.before.Members = map[string]Member{suspect: {Member: renderer.Member{Progress: 9}}}
+			e.previous.Members = map[string]Member{suspect: {Member: renderer.Member{Progress: 9}}}
 		}, "catching up"},
 		"is stuck": {func(e *evidence, _ *inventory.Instance) {
-			e.before.Members = map[string]Member{suspect: {Member: renderer.Member{Progress: 10}}}
+			e.previous.Members = map[string]Member{suspect: {Member: renderer.Member{Progress: 10}}}
 		}, "rebuilt, volumes kept"},
 		"one of two broken standbys": {func(e *evidence, _ *inventory.Instance) {
 			set(e, "db-1-g0", renderer.Member{Condition: renderer.Broken})

@@ -13,8 +13,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Check is the health check of an instance that cannot run the check itself. It is stored as JSON in the tag app.KeyCheck, so its JSON names are part
-// of app.Format.
+// Check is the health check of an instance that cannot run the check itself. It is stored as JSON in the tag app.KeyCheck, which other releases
+// read too, so its JSON names must not change.
 type Check struct {
 	Probes      []launcher.Probe `json:"probes,omitempty"` // empty if the instance only has to be running
 	Timeout     time.Duration    `json:"timeout,omitempty"`
@@ -53,9 +53,10 @@ func (c Checker) Probe(ctx context.Context, i *inventory.Instance) launcher.Heal
 		var incusErr *incus.Error
 		switch err := healthOf(p).Probe(ctx, c.Look, targetOf(i)); {
 		case err == nil:
+		// The probe did not reach the instance, or Incus failed. A command that doesn't exist is the instance's own fault.
 		case errors.Is(err, renderer.ErrUnreachable), errors.As(err, &incusErr) && !errors.Is(err, incus.ErrCommandNotFound):
 			return launcher.Health{Status: launcher.Unknown}
-		case c.Clock.Now().Sub(i.LastStart) < max(check.StartPeriod, StartTime):
+		case c.Clock.Now().Sub(i.LastStart) < max(check.StartPeriod, StartTime): // still in its grace period
 			return launcher.Health{Status: launcher.Starting}
 		default:
 			return launcher.Health{Status: launcher.Unhealthy, Output: err.Error()}

@@ -25,7 +25,7 @@ const (
 	Outage   Kind = "outage"   // the cluster as a whole fails its health check
 	Failing  Kind = "member"   // a member doesn't work
 	Behind   Kind = "behind"   // a member is catching up, which is a problem only if it lasts
-	AtRisk   Kind = "risk"     // the cluster works, but is in danger; see renderer.Inspection.Risks
+	AtRisk   Kind = "risk"     // the cluster works, but the App's type reports a danger to it
 	Missing  Kind = "missing"  // a replica has no instance
 	Outdated Kind = "outdated" // a replica has missed an update
 	Crowded  Kind = "crowded"  // more than half of the members are on one node
@@ -75,10 +75,10 @@ func Evaluate(a inventory.App, found Findings) []Problem {
 
 const runApply = "Run `terraform apply`"
 
-// missingReplicas reports the replicas that should exist according to the App's layout, but have no instance.
+// missingReplicas reports the replicas that have no instance. layout lists the replicas that the last apply wanted, and is stored on each instance.
 func missingReplicas(a inventory.App, layout app.Layout) (problems []Problem) {
 	nodes := slices.Collect(maps.Keys(a.Nodes))
-	for _, name := range a.Hidden {
+	for _, name := range a.Hidden { // the instances on offline nodes, of which the server shows only the names
 		if known, _ := a.Find(name); known == "" && app.MayBeInstance(a.Name, name, nodes) {
 			return nil // the missing instances may be on an offline node
 		}
@@ -104,7 +104,7 @@ func outdatedReplicas(a inventory.App, layout app.Layout) (problems []Problem) {
 
 		i := r.Active
 		p := Problem{Kind: Outdated, Subject: "update of " + i.Name, Instance: i.Name, Advice: runApply}
-		wasRemoved := layout.Revision > 0 && !slices.Contains(layout.Replicas, key)
+		wasRemoved := layout.Revision > 0 && !slices.Contains(layout.Replicas, key) // with revision 0, the layout is derived, not stored
 		switch upstream := replacedUpstream(a.Project, i); {
 		case wasRemoved, slices.Contains(layout.Outdated, key):
 			p.Text = i.Name + " has missed an update while its node was offline"
