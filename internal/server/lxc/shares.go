@@ -89,13 +89,14 @@ func BackgroundHook(script string) string {
 // StartHook returns the line of raw.lxc that runs a script on the server. The container only starts after the script has finished.
 func StartHook(script string) string { return hook("start-host", script) }
 
+// hook returns the line of raw.lxc that runs a script at an event. The script is joined into one line, and must not contain single quotes.
 func hook(event, script string) string {
 	return "lxc.hook." + event + " = /bin/sh -c '" + strings.Join(strings.Fields(script), " ") + "'"
 }
 
 // shareComment returns the comment line that describes a share to the hook.
 func shareComment(share launcher.Share) string {
-	uid, gid := "-", "-"
+	uid, gid := "-", "-" // tells the hook that there are no IDs to convert
 	options := slices.Clone(share.Options)
 	if !share.IsNFS() { // uid and gid get their own fields, so that the hook can convert them to IDs of the server
 		uid, gid = cmp.Or(share.Option("uid"), "0"), cmp.Or(share.Option("gid"), "0")
@@ -138,6 +139,7 @@ func LendLines(share launcher.Share) []string {
 // SharesIn returns the shares that a value of raw.lxc mounts, including their credentials. The options "ro", "uid" and "gid" are not included.
 func SharesIn(lines string) (all []launcher.Share) {
 	for line := range strings.SplitSeq(lines, "\n") {
+		// The fields are those of shareComment: mark, kind, host, device, path, uid, gid and options.
 		fields := strings.Split(line, "\t")
 		if len(fields) != 8 || fields[0] != shareMark {
 			continue
