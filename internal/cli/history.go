@@ -159,7 +159,7 @@ func (s server) backupAgentsOf(r replica) (backup.Agents, error) {
 		return nil, nil
 	}
 
-	agents, err := backup.AgentsIn(r.app.Project, s.Engine.Points(), name)
+	agents, err := backup.AgentsIn(r.app.Project, s.Engine.PointStore(), name)
 	if err == nil {
 		const anyNode = ""
 		_, err = agents.On(anyNode) // fails unless an agent is running

@@ -57,7 +57,7 @@ func lastUpdateOf(want plan.Request, result rollout.Result, report Report) (last
 	if returnedToOtherBuild {
 		last.Digest = before.Tags.Digest
 	}
-	pageCheck := result.Visits
+	pageCheck := result.PageResults
 	last.Doubt = strings.Join(verdict.Texts(slices.Concat(pageCheck.Doubts, pageCheck.Unjudged)), ", and ")
 	return last
 }

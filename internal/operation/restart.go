@@ -16,7 +16,7 @@ import (
 // services to restart. It is called while the stack is locked, so that no apply can change them before the restart. Errors contain a *rollout.Failure.
 func RestartServices(ctx context.Context, e *rollout.Engine, stack network.Network,
 	selectServices func(context.Context, *rollout.Engine) ([]plan.Request, error),
-) (result rollout.Restarted, err error) {
+) (result rollout.RestartResult, err error) {
 	e, ctx, release, err := e.LockOwner(ctx, stack.Owner)
 	if err != nil {
 		return result, err

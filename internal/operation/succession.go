@@ -69,7 +69,7 @@ func keepImagesForData(ctx context.Context, e *rollout.Engine, w rollout.Workloa
 	if err != nil || len(running) == 0 {
 		return nil, err
 	}
-	hasData, err := e.LeavesData(ctx, w)
+	hasData, err := e.RetainsData(ctx, w)
 	if err != nil || !hasData {
 		return nil, err
 	}

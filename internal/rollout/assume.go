@@ -8,9 +8,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Assuming returns an engine that reads the server as if the given copies had already been abandoned. A copy is the part of a stack that stays
+// AsIfAbandoned returns an engine that reads the server as if the given copies had already been abandoned. A copy is the part of a stack that stays
 // behind on an offline node when an apply starts the stack elsewhere. The engine is meant for planning such an apply, and must not be used to write.
-func (e *Engine) Assuming(copies []inventory.Abandoned) *Engine {
+func (e *Engine) AsIfAbandoned(copies []inventory.Abandoned) *Engine {
 	if len(copies) == 0 {
 		return e
 	}

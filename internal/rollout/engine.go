@@ -64,7 +64,7 @@ type Result struct {
 	Version     string // software version in the image; empty if unknown
 	Warnings    app.Warnings
 	// PageResults is what the page check has seen of the first replica.
-	Visits health.PageResults
+	PageResults health.PageResults
 	// Downtime maps each replica key to the time from stopping the old instance until the new one serves or, after a rollback, until
 	// the old one is healthy again.
 	Downtime map[string]time.Duration

@@ -58,8 +58,8 @@ func (w Workload) instancesOnData() []*inventory.Instance {
 	return append(w.activeInstances(), w.writableCandidates()...)
 }
 
-// After returns h updated with the builds that run now. If the replicas of an App run different builds, the first replica wins.
-func (w Workload) After(h plan.History) plan.History {
+// UpdateHistory returns h updated with the builds that run now. If the replicas of an App run different builds, the first replica wins.
+func (w Workload) UpdateHistory(h plan.History) plan.History {
 	for _, i := range slices.Backward(w.activeInstances()) {
 		h = h.With(plan.BuildOf(i, w.ImageOf(i)))
 	}
@@ -79,7 +79,7 @@ type DataHistory struct {
 // ReadDataHistory reads a workload's volumes and their history. It returns an error if a rename of the volumes is unfinished.
 func (e *Engine) ReadDataHistory(ctx context.Context, w Workload) (past DataHistory, err error) {
 	past.Volumes, err = e.dataVolumes(ctx, w)
-	past.History = w.After(volume.NewestHistory(past.Volumes))
+	past.History = w.UpdateHistory(volume.NewestHistory(past.Volumes))
 	return past, cmp.Or(err, checkRenamed(past.Volumes))
 }
 
@@ -148,7 +148,7 @@ func (w Workload) nextHistory(before plan.History, complete bool) plan.History {
 	if complete {
 		now = now.AllRemoved()
 	}
-	now = w.After(now).WithFolders(w.Folders)
+	now = w.UpdateHistory(now).WithFolders(w.Folders)
 
 	if now.String() != before.String() {
 		now.Serial++

@@ -22,9 +22,9 @@ import (
 // This file checks the folders and device files of the server (host paths) that new instances mount. Incus has no API for reading the server's
 // files, so the provider inspects them from a toolbox, a temporary helper container.
 
-// HostLike returns the node, configuration and devices for a toolbox that runs in the same environment as the Apps of a group. It uses the first App
-// that has replicas as the model. If the server lacks something that this App needs, HostLike returns an error together with the host.
-func (e *Engine) HostLike(ctx context.Context, group []plan.Request) (toolbox.Host, error) {
+// ToolboxHostFor returns the node, configuration and devices for a toolbox that runs in the same environment as the Apps of a group. It uses the first App
+// that has replicas as the model. If the server lacks something that this App needs, ToolboxHostFor returns an error together with the host.
+func (e *Engine) ToolboxHostFor(ctx context.Context, group []plan.Request) (toolbox.Host, error) {
 	want := group[max(0, slices.IndexFunc(group, func(want plan.Request) bool { return len(want.ReplicaList()) > 0 }))]
 	want.App.Network = "" // the network may not exist yet
 

@@ -21,7 +21,7 @@ func (e *Engine) images(architectures []string) image.Finder {
 	return image.Finder{
 		Incus: e.Incus, Registry: e.Registry, Remotes: e.Remotes, Project: e.reader().Project(), Architectures: architectures, Log: e.log,
 		Kept: e.kept, Clock: e.Clock,
-		Needed: func(ctx context.Context) (map[string]bool, error) { return e.Points().NeededImages(ctx) },
+		Needed: func(ctx context.Context) (map[string]bool, error) { return e.PointStore().NeededImages(ctx) },
 	}
 }
 

@@ -98,8 +98,8 @@ func (e *Engine) ReleaseImages(ctx context.Context, w Workload) error {
 	return e.images(nil).Release(ctx, w.imageOwner(), e.kept)
 }
 
-// LeavesData reports whether any of the workload's data would remain after its instances are destroyed.
-func (e *Engine) LeavesData(ctx context.Context, w Workload) (bool, error) {
+// RetainsData reports whether any of the workload's data would remain after its instances are destroyed.
+func (e *Engine) RetainsData(ctx context.Context, w Workload) (bool, error) {
 	volumes, err := e.dataVolumes(ctx, w)
 	return slices.ContainsFunc(volumes, isRetained) || w.writesOutside(volumes), err
 }

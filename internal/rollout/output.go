@@ -65,8 +65,8 @@ func (e *Engine) findCrashes(ctx context.Context, i *inventory.Instance) *logs.C
 	return c
 }
 
-// Crashes returns a warning for each active instance that keeps crashing.
-func (e *Engine) Crashes(ctx context.Context, seen inventory.App) (all app.Warnings) {
+// CrashWarnings returns a warning for each active instance that keeps crashing.
+func (e *Engine) CrashWarnings(ctx context.Context, seen inventory.App) (all app.Warnings) {
 	for _, key := range seen.Keys() {
 		i := seen.Replicas[key].Active
 		c := e.findCrashes(ctx, i)
@@ -92,9 +92,9 @@ func (e *Engine) logAdvice(instance string) string {
 // notHealthyTitle is the title of the warning about a failing health check.
 const notHealthyTitle = "Not healthy"
 
-// Unhealthy runs an App's health check, and returns a warning if it fails three times in a row. It skips clusters, because each refresh already
+// WarnIfUnhealthy runs an App's health check, and returns a warning if it fails three times in a row. It skips clusters, because each refresh already
 // checks their members; see MarkFaults.
-func (e *Engine) Unhealthy(ctx context.Context, kind renderer.Renderer, want plan.DesiredState) app.Warnings {
+func (e *Engine) WarnIfUnhealthy(ctx context.Context, kind renderer.Renderer, want plan.DesiredState) app.Warnings {
 	const tries = 3
 	if class, _ := plan.ClassOf(kind, want.App); class.Rolls() { // a cluster
 		return nil

@@ -18,7 +18,7 @@ func (e *Engine) RestorePoints(ctx context.Context, owner string, apps ...string
 	if len(apps) == 0 {
 		apps = []string{owner}
 	}
-	return e.Points().List(ctx, owner, apps)
+	return e.PointStore().List(ctx, owner, apps)
 }
 
 // OwnerOf returns the name of the App or stack to which a group's restore points belong.
@@ -28,13 +28,13 @@ func OwnerOf(wants []plan.Request) string { return restore.PlannedApp{Want: want
 func (e *Engine) ReadLive(ctx context.Context, wants []plan.Request) (restore.Live, error) {
 	a := wants[0].App
 	if a.IsService() {
-		return e.Points().ReadStack(ctx, a.Owner, newGroup(wants).names)
+		return e.PointStore().ReadStack(ctx, a.Owner, newGroup(wants).names)
 	}
-	return e.Points().ReadLive(ctx, a.Name, append([]string{a.Name}, a.Owned()...)...)
+	return e.PointStore().ReadLive(ctx, a.Name, append([]string{a.Name}, a.Owned()...)...)
 }
 
-// Points returns the store of restore points, for use outside a rollout.
-func (e *Engine) Points() *restore.Store { return e.pointStoreOn(e.Volumes(nil)) }
+// PointStore returns the store of restore points, for use outside a rollout.
+func (e *Engine) PointStore() *restore.Store { return e.pointStoreOn(e.Volumes(nil)) }
 
 // Sweeper returns the sweeper with which an apply or a destroy deletes leftover temporary objects. pools are searched if the client can't list all
 // pools.

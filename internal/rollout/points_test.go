@@ -175,7 +175,7 @@ func TestCloneOfARestorePointHasItsDataAndChangesNothing(t *testing.T) {
 		w.write("b")
 		points, err := w.RestorePoints(t.Context(), "wiki")
 		must(t, err)
-		must(t, w.Points().Clone(t.Context(), points[0], func(v restore.Volume) incus.StorageVolume {
+		must(t, w.PointStore().Clone(t.Context(), points[0], func(v restore.Volume) incus.StorageVolume {
 			return incus.StorageVolume{Name: "copy-of-" + v.Name, Config: map[string]string{"user.test": "true"}}
 		}))
 		if got, _ := w.Server.VolumeContent(incustest.DefaultPool, "copy-of-db-0-data"); got != "1.0.0 a" {

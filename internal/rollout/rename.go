@@ -34,21 +34,21 @@ type Renaming struct {
 
 // RenamingState describes the progress of a Renaming on the server.
 type RenamingState struct {
-	Volumes []volume.Stored // volumes that still have the tags of the old name
-	Renamed []volume.Stored // volumes that have the new tags, but are still marked
-	Rivals  []volume.Stored // volumes that already belonged to the new name; if there are any, nothing is renamed
-	Doomed  []string        // volumes of the old name with retain = false, which are not renamed
-	Users   []string        // instances that still exist under the old name
+	ToRename     []volume.Stored // volumes that still have the tags of the old name
+	Renamed      []volume.Stored // volumes that have the new tags, but are still marked
+	Conflicting  []volume.Stored // volumes that already belonged to the new name; if there are any, nothing is renamed
+	NotRetained  []string        // volumes of the old name with retain = false, which are not renamed
+	OldInstances []string        // instances that still exist under the old name
 
-	Shared     string // the folder in shared storage that those instances use; empty for none
-	HasHistory bool   // the old name has an OutsideHistory, and the new name has none
-	Obstacle   string // why the Renaming would fail; empty if it can proceed
+	SharedFolder string // the folder in shared storage that those instances use; empty for none
+	HasHistory   bool   // the old name has an OutsideHistory, and the new name has none
+	Obstacle     string // why the Renaming would fail; empty if it can proceed
 }
 
 // IsDue reports whether there is data to rename, and the new name has no volumes of its own.
 func (s RenamingState) IsDue() bool {
-	hasData := len(s.Volumes)+len(s.Renamed) > 0 || s.HasHistory
-	return hasData && len(s.Rivals) == 0
+	hasData := len(s.ToRename)+len(s.Renamed) > 0 || s.HasHistory
+	return hasData && len(s.Conflicting) == 0
 }
 
 // ownsVolume reports whether the App or stack called name owns v. A stack's per-replica volume is tagged only with its App, "<stack>-<service>", so
@@ -79,20 +79,20 @@ func (r Renaming) classify(all []volume.Stored) (s RenamingState) {
 		isOld := r.ownsVolume(r.From, v)
 		switch {
 		case isOld && !isRetained(v):
-			s.Doomed = append(s.Doomed, v.Name)
+			s.NotRetained = append(s.NotRetained, v.Name)
 		case isOld:
-			s.Volumes = append(s.Volumes, v)
+			s.ToRename = append(s.ToRename, v)
 			s.Obstacle = cmp.Or(s.Obstacle, r.obstacle(v, all))
 		case v.Config[app.KeyRenaming] == r.marker(v.Name):
 			s.Renamed = append(s.Renamed, v)
 		case r.ownsVolume(r.To, v):
-			s.Rivals = append(s.Rivals, v)
+			s.Conflicting = append(s.Conflicting, v)
 		}
 	}
 
 	// If some volumes are still marked, the unmarked ones are no conflict: an interrupted apply has just removed their markers.
 	if len(s.Renamed) > 0 {
-		s.Rivals = nil
+		s.Conflicting = nil
 	}
 	return s
 }
@@ -153,9 +153,9 @@ func (e *Engine) ReadRenaming(ctx context.Context, r Renaming) (RenamingState, e
 		hasNewName := raw.Config[key] == r.To || (r.IsStack && isService && len(project.OfApp(r.From+"-"+service)) > 0)
 		switch {
 		case raw.Config[key] == r.From:
-			s.Users = append(s.Users, raw.Name)
+			s.OldInstances = append(s.OldInstances, raw.Name)
 			for _, folder := range launcher.SharedFoldersOf(raw.Config) {
-				s.Shared = path.Dir(folder)
+				s.SharedFolder = path.Dir(folder)
 			}
 		case hasNewName, !r.IsStack && raw.Name == r.To:
 			s.Obstacle = fmt.Sprintf("instance %s exists. Choose another name", raw.Name)
@@ -177,7 +177,7 @@ func (e *Engine) ReadRenaming(ctx context.Context, r Renaming) (RenamingState, e
 // isMountedBy reports whether an instance mounts any volume that is still to be renamed.
 func (s RenamingState) isMountedBy(raw incus.Instance) bool {
 	for _, m := range inventory.MountsOf(raw.ExpandedDevices) {
-		if slices.ContainsFunc(s.Volumes, func(v volume.Stored) bool { return v.Name == m.Volume && v.Pool == m.Pool }) {
+		if slices.ContainsFunc(s.ToRename, func(v volume.Stored) bool { return v.Name == m.Volume && v.Pool == m.Pool }) {
 			return true
 		}
 	}
@@ -190,7 +190,7 @@ func (e *Engine) Rename(ctx context.Context, r Renaming) (bool, error) {
 	if err != nil || !s.IsDue() {
 		return false, err
 	}
-	if len(s.Users) > 0 {
+	if len(s.OldInstances) > 0 {
 		s.Obstacle = fmt.Sprintf("%q still has instances. If the resource has create_before_destroy, remove that", r.From)
 	}
 	if s.Obstacle != "" {
@@ -211,20 +211,20 @@ func (e *Engine) Rename(ctx context.Context, r Renaming) (bool, error) {
 func (e *Engine) renameData(ctx context.Context, r Renaming, s RenamingState) error {
 	store := e.Volumes(r.Pools)
 	names := map[string]string{}
-	for _, v := range s.Volumes {
+	for _, v := range s.ToRename {
 		names[v.Name] = r.nameFor(v)
 		if err := store.Tag(ctx, v, map[string]string{app.KeyRenaming: r.marker(names[v.Name])}); err != nil {
 			return err
 		}
 	}
 
-	if err := e.Points().RewriteFor(ctx, restore.NewName{From: r.From, To: r.To, IsStack: r.IsStack, Volumes: names}, s.Volumes); err != nil {
+	if err := e.PointStore().RewriteFor(ctx, restore.NewName{From: r.From, To: r.To, IsStack: r.IsStack, Volumes: names}, s.ToRename); err != nil {
 		return err
 	}
 	if err := e.renameRecords(ctx, r); err != nil {
 		return err
 	}
-	for _, v := range s.Volumes {
+	for _, v := range s.ToRename {
 		if err := store.Rename(ctx, v, names[v.Name], r.tagsOf(v)); err != nil {
 			return fmt.Errorf("could not rename volume %s: %w", v.Name, err)
 		}

@@ -44,7 +44,7 @@ func TestWhichVolumesARenamingTakes(t *testing.T) {
 	} {
 		s := Renaming{From: "web", To: "blog"}.classify(c.all)
 
-		if got := (counts{len(s.Volumes), len(s.Renamed), len(s.Rivals), len(s.Doomed)}); got != c.want {
+		if got := (counts{len(s.ToRename), len(s.Renamed), len(s.Conflicting), len(s.NotRetained)}); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", c.what, got, c.want)
 		}
 		if (s.Obstacle == "") != (c.obstacle == "") || !strings.Contains(s.Obstacle, c.obstacle) {

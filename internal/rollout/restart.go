@@ -20,15 +20,15 @@ import (
 // rep.Current is a replica's instance, and rep.Instance its name. r.members is nil unless the instances form a cluster. unchanged builds the error
 // for a failure before any change.
 
-// Restarted is the result of Restart.
-type Restarted struct {
+// RestartResult is the result of Restart.
+type RestartResult struct {
 	Instances []string // the instances that are healthy again, in the order in which they were restarted
 	Warnings  app.Warnings
 }
 
 // Restart restarts the instances of an App one at a time, and waits until each is healthy. The leader of a cluster is restarted last, after it has
 // transferred its role to another member. want must describe the deployed configuration, but needs no secrets. Errors are of type *Failure.
-func (e *Engine) Restart(ctx context.Context, want plan.Request) (result Restarted, err error) {
+func (e *Engine) Restart(ctx context.Context, want plan.Request) (result RestartResult, err error) {
 	const doing = "restart it"
 	err = e.withDeployed(ctx, want, doing, func(ctx context.Context, r *run) error {
 		defer func() { result.Warnings = r.warnings }()

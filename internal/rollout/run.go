@@ -115,7 +115,7 @@ func (r *run) finish(ctx context.Context, result *Result, outcome error) {
 	result.Version = r.image.Version
 	result.Downtime = r.downtime
 	if len(r.replicas) > 0 {
-		result.Visits = r.replicas[0].next.Visits
+		result.PageResults = r.replicas[0].next.Visits
 	}
 	after, lost := r.readBack(ctx)
 	r.deleteImages(ctx, result.App, after)

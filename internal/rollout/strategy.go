@@ -7,7 +7,7 @@ import "github.com/homelabops/terraform-provider-homelabops/internal/server/plan
 // runs the phases.
 //
 // A restore point has the images and volume snapshots of the Apps at one moment. In a joint rollout, the old instances stop and then all new ones
-// start together. Request.LeavesData means that no new instance can write to any data.
+// start together. Request.RetainsData means that no new instance can write to any data.
 
 // preparation lists the stages that run before any strategy. The Apps keep running during these stages.
 var preparation = []stage[*run]{

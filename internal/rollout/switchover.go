@@ -12,18 +12,18 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// Switched is the result of Switchover: the previous and the current leader. They are equal if the requested member was already the leader.
-type Switched struct {
+// SwitchoverResult is the result of Switchover: the previous and the current leader. They are equal if the requested member was already the leader.
+type SwitchoverResult struct {
 	From, To renderer.Peer
 }
 
 // Switchover transfers the leader role in a cluster to another member. to is the name of that member's instance or node. If it is empty, any healthy
 // member may be chosen. want must describe the deployed configuration, but needs no secrets. Errors are of type *Failure.
-func (e *Engine) Switchover(ctx context.Context, want plan.Request, to string) (result Switched, err error) {
+func (e *Engine) Switchover(ctx context.Context, want plan.Request, to string) (result SwitchoverResult, err error) {
 	const doing = "switch over"
 	err = e.withDeployed(ctx, want, doing, func(ctx context.Context, r *run) error {
 		leader, successors, err := r.successors(ctx, to)
-		result = Switched{From: leader, To: leader}
+		result = SwitchoverResult{From: leader, To: leader}
 		if err != nil {
 			return unchanged(nil, r.appName, doing, err)
 		}

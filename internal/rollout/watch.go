@@ -133,7 +133,7 @@ func (r *run) predictNoRestart(ctx context.Context, t plan.Task, found image.Ima
 // HealthWarnings returns warnings about the App's instances that keep crashing or, if none does, about those that are unhealthy. It only reads the
 // results of the instances' own checks.
 func (e *Engine) HealthWarnings(ctx context.Context, seen inventory.App) app.Warnings {
-	if crashes := e.Crashes(ctx, seen); len(crashes) > 0 {
+	if crashes := e.CrashWarnings(ctx, seen); len(crashes) > 0 {
 		return crashes
 	}
 	return e.unhealthyWarnings(ctx, seen)

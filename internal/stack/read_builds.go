@@ -66,7 +66,7 @@ func (c Change) readDataHistory(ctx context.Context, e *rollout.Engine, now Serv
 	if !hasData && len(outside.SharedPaths()) == 0 {
 		return past, nil, err
 	}
-	past.History = workload.After(volume.NewestHistory(past.Volumes).OrNewer(outside.History))
+	past.History = workload.UpdateHistory(volume.NewestHistory(past.Volumes).OrNewer(outside.History))
 	return past, &outside, err
 }
 

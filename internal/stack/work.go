@@ -45,7 +45,7 @@ func (c Change) Inspect(ctx context.Context, e *rollout.Engine, files *incus.Cli
 		return &Work{}, c.Refusal
 	}
 
-	r, err := newReader(ctx, c, e.Assuming(recordsOf(c.copiesToAbandon)), files)
+	r, err := newReader(ctx, c, e.AsIfAbandoned(recordsOf(c.copiesToAbandon)), files)
 	if err != nil {
 		return &Work{}, err
 	}

@@ -95,7 +95,7 @@ func (b Backup) checkRepositoryFolder(ctx context.Context, p placement) error {
 	if err != nil {
 		return b.installer().failure("start its agent", err)
 	}
-	host, err := b.Engine.HostLike(ctx, []plan.Request{want})
+	host, err := b.Engine.ToolboxHostFor(ctx, []plan.Request{want})
 	if err != nil {
 		return b.installer().failure("start its agent", err)
 	}

@@ -30,7 +30,7 @@ type Backup struct {
 
 // placements returns the placement of the agent on each online node.
 func (b Backup) placements(ctx context.Context) ([]placement, error) {
-	agents, err := backup.FindAgents(ctx, b.Engine.Points(), b.Settings.Name)
+	agents, err := backup.FindAgents(ctx, b.Engine.PointStore(), b.Settings.Name)
 	if err != nil {
 		return nil, err
 	}

@@ -41,7 +41,7 @@ func secretFileContent(secret string) string {
 //
 // The comparison reads the secrets file in the agent, so that nothing about a secret has to be stored anywhere else.
 func (b Backup) ChangedSecrets(ctx context.Context) (agent string, names []string, err error) {
-	agents, err := backup.FindAgents(ctx, b.Engine.Points(), b.Settings.Name)
+	agents, err := backup.FindAgents(ctx, b.Engine.PointStore(), b.Settings.Name)
 	if err != nil {
 		return "", nil, err
 	}

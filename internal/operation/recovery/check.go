@@ -158,7 +158,7 @@ func (p Policy) checkNameConflict(project inventory.Project, owner, stack string
 
 // poolProblems runs checkPool on each storage pool that holds a volume of the backup, or will hold one.
 func (j *Job) poolProblems(ctx context.Context, project inventory.Project) ([]inventory.Problem, error) {
-	host, _ := j.Engine.HostLike(ctx, j.Wants) // the rollout reports this error
+	host, _ := j.Engine.ToolboxHostFor(ctx, j.Wants) // the rollout reports this error
 	var used []string
 	for _, v := range j.live.Volumes {
 		if !j.ownsVolume(v.Identity()) || !j.Excludes(v.Config[app.KeyVolume]) {

@@ -66,7 +66,7 @@ func (j *Job) checkAgentsSupportClusters(ctx context.Context) error {
 	}
 
 	for _, name := range j.Destinations() {
-		agents, err := backup.FindAgents(ctx, j.Engine.Points(), name)
+		agents, err := backup.FindAgents(ctx, j.Engine.PointStore(), name)
 		if err != nil {
 			return err
 		}
@@ -93,7 +93,7 @@ func (j *Job) archiveWarnings() []inventory.Problem {
 // createClusterRestorePoint downloads the seed of a backup as a restore point of the cluster, unless an earlier apply has done so.
 func (j *Job) createClusterRestorePoint(ctx context.Context, opened *openedBackup) error {
 	p := j.pointOf(opened)
-	existing, err := j.Engine.Points().OfCluster(ctx, j.owner())
+	existing, err := j.Engine.PointStore().OfCluster(ctx, j.owner())
 	if err != nil || slices.ContainsFunc(existing, func(have restore.Point) bool { return have.Name == p.Name }) {
 		return err
 	}

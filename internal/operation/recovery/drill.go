@@ -96,7 +96,7 @@ func (j *Job) runDrill(ctx context.Context) error {
 		return err
 	}
 
-	host, err := j.Engine.HostLike(ctx, j.Wants)
+	host, err := j.Engine.ToolboxHostFor(ctx, j.Wants)
 	if err != nil {
 		return err
 	}

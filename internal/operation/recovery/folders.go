@@ -251,7 +251,7 @@ func (j *Job) fetchFolders(ctx context.Context, r folderRestore) error {
 
 // createFolder creates a missing folder on the server, using a temporary helper container.
 func (j *Job) createFolder(ctx context.Context, source string) error {
-	host, err := j.Engine.HostLike(ctx, j.Wants)
+	host, err := j.Engine.ToolboxHostFor(ctx, j.Wants)
 	if err != nil {
 		return err
 	}

@@ -48,7 +48,7 @@ func (h Halted) Check(ctx context.Context, e *rollout.Engine, owner string) erro
 
 	before := app.BackupOf(own[0].Config)
 	for _, name := range h.Destinations() {
-		agents, err := backup.AgentsIn(project, e.Points(), name)
+		agents, err := backup.AgentsIn(project, e.PointStore(), name)
 		if err != nil {
 			return err
 		}

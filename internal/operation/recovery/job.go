@@ -104,7 +104,7 @@ func (j *Job) read(ctx context.Context) (err error) {
 	}
 	j.clusterSource = plan.SourceOf(kind, j.Wants[0].App)
 
-	j.agents, err = backup.FindAgents(ctx, j.Engine.Points(), j.To)
+	j.agents, err = backup.FindAgents(ctx, j.Engine.PointStore(), j.To)
 	if err == nil {
 		j.live, err = j.Engine.ReadLive(ctx, j.Wants)
 	}
@@ -164,7 +164,7 @@ func (j *Job) validateForApply(ctx context.Context) error {
 		if j.isServing() && slices.Contains(j.Before.Destinations(), name) {
 			continue
 		}
-		if agents, err := backup.FindAgents(ctx, j.Engine.Points(), name); err != nil || len(agents) == 0 {
+		if agents, err := backup.FindAgents(ctx, j.Engine.PointStore(), name); err != nil || len(agents) == 0 {
 			return cmp.Or(err, validationError("this project has no homelabops_backup named %q. Refer to its id in backup.also_to", name))
 		}
 	}

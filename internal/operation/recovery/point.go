@@ -132,5 +132,5 @@ func (j *Job) createRestorePoint(ctx context.Context, opened *openedBackup, live
 	if err != nil {
 		return p, err
 	}
-	return p, j.Engine.Points().TakeOfSpares(ctx, p, func(name string) string { return spares[name] })
+	return p, j.Engine.PointStore().TakeOfSpares(ctx, p, func(name string) string { return spares[name] })
 }

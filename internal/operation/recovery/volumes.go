@@ -74,7 +74,7 @@ func hasMatch(all []desiredVolume, v backup.Volume) bool {
 // planVolumes describes the Incus volume to create for each volume of a backup, keyed by the volume's folder in the backup. The new volume goes into the
 // pool of the existing volume if there is one, and otherwise where the rollout will look for it.
 func (j *Job) planVolumes(ctx context.Context, opened *openedBackup) (map[string]volume.Partial, error) {
-	host, err := j.Engine.HostLike(ctx, j.Wants)
+	host, err := j.Engine.ToolboxHostFor(ctx, j.Wants)
 	if err != nil {
 		return nil, err
 	}

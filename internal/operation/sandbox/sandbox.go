@@ -145,7 +145,7 @@ func (t *trial) summarize(results []rollout.Result) Passage {
 
 		name, config := t.Wants[n].App.Name, instances[0].Config
 		startups = append(startups, fmt.Sprintf("%s after %s s", name, cmp.Or(config[app.KeyStartup], "0")))
-		pageCheck := result.Visits // the comparison of the App's web pages with those of the live instances
+		pageCheck := result.PageResults // the comparison of the App's web pages with those of the live instances
 		for _, text := range verdict.Texts(pageCheck.Doubts) {
 			doubts = append(doubts, name+": "+text)
 		}

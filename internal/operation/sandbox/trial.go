@@ -84,7 +84,7 @@ func (s Sandbox) prepareTrial(ctx context.Context) (t *trial, err error) {
 
 	for n, want := range s.Wants {
 		// host has the App's configuration and devices, including those from its profiles.
-		host, err := e.HostLike(ctx, s.Wants[n:n+1])
+		host, err := e.ToolboxHostFor(ctx, s.Wants[n:n+1])
 		if err != nil && host.Root() == nil { // only the root disk is needed here; the rollout reports other problems
 			return nil, err
 		}

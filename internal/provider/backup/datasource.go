@@ -121,7 +121,7 @@ func readBackups(ctx context.Context, c *connection.Connection, config tfsdk.Con
 	var m listModel
 	diags := config.Get(ctx, &m)
 	name := strings.TrimPrefix(m.Backup, c.Project+"/")
-	agents, err := backup.FindAgents(ctx, c.Engine.Points(), name)
+	agents, err := backup.FindAgents(ctx, c.Engine.PointStore(), name)
 	if err != nil {
 		return nil, append(diags, c.Diagnose(ctx, fmt.Sprintf("read backup %q", name), err))
 	}
@@ -138,7 +138,7 @@ func readBackups(ctx context.Context, c *connection.Connection, config tfsdk.Con
 		}
 	}
 
-	items, err := backup.Coverage(ctx, c.Engine.Points(), name)
+	items, err := backup.Coverage(ctx, c.Engine.PointStore(), name)
 	if err != nil {
 		return nil, append(diags, c.Diagnose(ctx, fmt.Sprintf("read the data of backup %q", name), err))
 	}

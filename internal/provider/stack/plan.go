@@ -241,7 +241,7 @@ func (r *Resource) healthWarnings(ctx context.Context, c stack.Change, memory st
 		w, _ := c.Inspect(ctx, r.Connection.Reader, r.Connection.Client) // even after an error, w may contain some services
 		for _, want := range w.Deployment.Services {
 			if needsCheck[want.App.Name] {
-				warnings = append(warnings, r.Connection.Engine.Unhealthy(ctx, stack.Kind, want.DesiredState)...)
+				warnings = append(warnings, r.Connection.Engine.WarnIfUnhealthy(ctx, stack.Kind, want.DesiredState)...)
 			}
 		}
 	}

@@ -18,7 +18,7 @@ import (
 
 // Restart restarts the given services of a stack in their start order. If services is empty, it restarts all services that should be running. It runs
 // outside an apply, so it uses the configuration that is stored on the instances.
-func Restart(ctx context.Context, c *connection.Connection, name string, services []string) (rollout.Restarted, error) {
+func Restart(ctx context.Context, c *connection.Connection, name string, services []string) (rollout.RestartResult, error) {
 	r := NewResource().(*Resource)
 	r.Connection = c
 	r.hideSecrets(ctx, nil, nil) // there is neither a state nor a Compose file, so the secrets are read from the instances

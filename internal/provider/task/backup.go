@@ -111,7 +111,7 @@ func (t target) destinations() (names []string) {
 
 // backUpTo has the agents of the homelabops_backup named to back up t. Agents are the instances that run restic.
 func (r Runner) backUpTo(ctx context.Context, project inventory.Project, t target, to string) (Backup, error) {
-	agents, err := backup.AgentsIn(project, r.Engine.Points(), to)
+	agents, err := backup.AgentsIn(project, r.Engine.PointStore(), to)
 	if err != nil {
 		return Backup{}, err
 	}

@@ -19,13 +19,13 @@ import (
 
 // Restart restarts a stack, an App or an instance. For a stack, services selects the services to restart; if it is empty, all services that should be
 // running are restarted.
-func (r Runner) Restart(ctx context.Context, name string, services []string) (rollout.Restarted, error) {
+func (r Runner) Restart(ctx context.Context, name string, services []string) (rollout.RestartResult, error) {
 	t, err := r.readTarget(ctx, name)
 	if err == nil {
 		err = t.checkServices(services)
 	}
 	if err != nil {
-		return rollout.Restarted{}, err
+		return rollout.RestartResult{}, err
 	}
 
 	if t.isStack() {
@@ -38,7 +38,7 @@ func (r Runner) Restart(ctx context.Context, name string, services []string) (ro
 		return result, r.explainFailure(ctx, t, err)
 	}
 
-	var result rollout.Restarted
+	var result rollout.RestartResult
 	err = r.withLockedApp(ctx, t, func(ctx context.Context, e *rollout.Engine, want plan.Request) (err error) {
 		result, err = e.Restart(ctx, want)
 		return err
@@ -65,7 +65,7 @@ func (t target) checkServices(chosen []string) error {
 
 // Switchover moves the primary of a postgres App, or the leader of an etcd App, to another replica. to names that replica's node or instance. If to
 // is empty, any standby that is ready may be chosen.
-func (r Runner) Switchover(ctx context.Context, name, to string) (result rollout.Switched, err error) {
+func (r Runner) Switchover(ctx context.Context, name, to string) (result rollout.SwitchoverResult, err error) {
 	t, err := r.readTarget(ctx, name)
 	if err != nil {
 		return result, err
@@ -121,12 +121,12 @@ func (r Runner) deployedConfig(ctx context.Context, observed inventory.App) (pla
 }
 
 // RestartText reports a successful restart.
-func RestartText(result rollout.Restarted) string {
+func RestartText(result rollout.RestartResult) string {
 	return "Restarted and healthy: " + strings.Join(result.Instances, ", ") + "."
 }
 
 // SwitchoverText reports a successful switchover.
-func SwitchoverText(result rollout.Switched) string {
+func SwitchoverText(result rollout.SwitchoverResult) string {
 	if result.From.Instance == result.To.Instance {
 		return fmt.Sprintf("The primary already is %s.", result.To.Place())
 	}

@@ -105,7 +105,7 @@ func (r *Base) RefreshProtection(ctx context.Context, name string, p *Protection
 	}
 
 	if hasBackups := policy.To != ""; hasBackups {
-		agents, err := backup.AgentsIn(project, engine.Points(), policy.To)
+		agents, err := backup.AgentsIn(project, engine.PointStore(), policy.To)
 		if err != nil {
 			return diag.Diagnostics{r.Connection.Diagnose(ctx, fmt.Sprintf("read the backups of %s %q", r.noun, name), err)}
 		}
@@ -117,7 +117,7 @@ func (r *Base) RefreshProtection(ctx context.Context, name string, p *Protection
 		p.Drill, warnings = outcome.Text(drill), agents.Warnings(name, engine.Clock.Now())
 
 		for _, other := range policy.AlsoTo { // the additional repositories, which are never drilled
-			more, err := backup.AgentsIn(project, engine.Points(), other)
+			more, err := backup.AgentsIn(project, engine.PointStore(), other)
 			if err != nil {
 				return diag.Diagnostics{r.Connection.Diagnose(ctx, fmt.Sprintf("read the backups of %s %q", r.noun, name), err)}
 			}

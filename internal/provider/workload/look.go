@@ -148,7 +148,7 @@ func (p *Planning) troubles(ctx context.Context) diag.Diagnostics {
 	want := p.Draft.Want
 	all := p.Connection.Reader.HealthWarnings(ctx, p.seen)
 	if len(all) == 0 && p.Plan.Empty() && p.Connection.ChecksHealth {
-		all = p.Connection.Engine.Unhealthy(ctx, p.Draft.Renderer, want.DesiredState)
+		all = p.Connection.Engine.WarnIfUnhealthy(ctx, p.Draft.Renderer, want.DesiredState)
 	}
 	return append(outcome.Warnings(p.Noun, want.App.Name, all), p.Connection.FullPools(ctx, p.seen)...)
 }

@@ -60,8 +60,8 @@ func (r *Base) warnOfPossibleRename(ctx context.Context, dropped, added []connec
 				continue
 			}
 			state, err := r.Connection.Reader.ReadRenaming(ctx, rollout.Renaming{From: from.Name, To: to.Name, IsStack: kind == "stack"})
-			hasSharedStorage := state.Shared != ""
-			hasVolumes := len(state.Volumes) > 0 || hasSharedStorage
+			hasSharedStorage := state.SharedFolder != ""
+			hasVolumes := len(state.ToRename) > 0 || hasSharedStorage
 			if err == nil && state.IsDue() && hasVolumes {
 				diags.AddWarning("The new resource starts without data", fmt.Sprintf("This plan destroys %s %q, and creates %q with empty volumes. "+
 					"If that is its new name, set renamed_from = %[2]q, and add this block with both addresses:\n\n%[4]s",
@@ -134,7 +134,7 @@ func (r *Lifecycle) planRenaming(ctx context.Context, req resource.ModifyPlanReq
 		return
 	}
 
-	if oldNameHasInstances := len(state.Users) > 0; oldNameHasInstances {
+	if oldNameHasInstances := len(state.OldInstances) > 0; oldNameHasInstances {
 		resp.Diagnostics.Append(checkUnderOldName(ctx, renaming.From, req, *resp, plan)...)
 	}
 	succession.Renames = true
@@ -152,12 +152,12 @@ type renameRequest struct {
 // blocked or would leave data behind without the user having asked for that.
 func (w renameRequest) decide(noun string, r rollout.Renaming, state rollout.RenamingState) (takesData bool, diags diag.Diagnostics) {
 	const withoutData = "The renamed resource starts without data"
-	if len(state.Doomed) > 0 && w.destroysOld { // the old name has volumes with retain = false
+	if len(state.NotRetained) > 0 && w.destroysOld { // the old name has volumes with retain = false
 		diags.AddWarning(withoutData, fmt.Sprintf("%s %q doesn't get %s, which the destroy deletes. "+
-			"To take that data along, first apply retain = true under the old name.", noun, r.To, inventory.Joined(state.Doomed)))
+			"To take that data along, first apply retain = true under the old name.", noun, r.To, inventory.Joined(state.NotRetained)))
 	}
 	if w.startsEmpty {
-		if len(state.Volumes) > 0 {
+		if len(state.ToRename) > 0 {
 			diags.AddWarning(withoutData, fmt.Sprintf("%s %q doesn't get the volumes of %q, which are kept. "+
 				"To take them along, set renamed_from = %[3]q.", noun, r.To, r.From))
 		}
@@ -179,22 +179,22 @@ func startsEmpty(config tftypes.Value) bool {
 
 // whyNotRenamed returns why a workload can't get its new name, or "" if it can. destroysOld and isConfirmed have the same meaning as in renameRequest.
 func whyNotRenamed(r rollout.Renaming, state rollout.RenamingState, destroysOld, isConfirmed bool) string {
-	if state.Shared != "" && destroysOld { // the old instances use a folder in shared storage
+	if state.SharedFolder != "" && destroysOld { // the old instances use a folder in shared storage
 		return fmt.Sprintf("its shared volumes are in %s, which has the old name. Destroy the stack, which keeps its data. "+
-			"Then rename that folder, and apply with renamed_from = %q.", state.Shared, r.From)
+			"Then rename that folder, and apply with renamed_from = %q.", state.SharedFolder, r.From)
 	}
 	// Even without volumes, there may be a history to move: the list of the builds that have run on data outside volumes.
-	if takesHistory := isConfirmed && state.IsDue(); len(state.Volumes) == 0 && !takesHistory {
+	if takesHistory := isConfirmed && state.IsDue(); len(state.ToRename) == 0 && !takesHistory {
 		return ""
 	}
 
-	// Rivals are volumes that already belong to the new name.
-	if len(state.Rivals) > 0 && destroysOld {
-		rival := state.Rivals[0]
+	// Conflicting are volumes that already belong to the new name.
+	if len(state.Conflicting) > 0 && destroysOld {
+		rival := state.Conflicting[0]
 		return fmt.Sprintf("it would start on the earlier data of this name, such as volume %s, and not on the data of %q. "+
 			"To use the earlier data, set renamed_from = \"\". Otherwise choose another name, or delete the earlier volumes.", rival.Name, r.From)
 	}
-	if len(state.Rivals) > 0 { // renamed_from is left over from an earlier rename
+	if len(state.Conflicting) > 0 { // renamed_from is left over from an earlier rename
 		return ""
 	}
 
@@ -204,7 +204,7 @@ func whyNotRenamed(r rollout.Renaming, state rollout.RenamingState, destroysOld,
 			"To start without it, set renamed_from = \"\"; the old volumes are kept.", r.From)
 	case state.Obstacle != "":
 		return state.Obstacle + "."
-	case len(state.Users) > 0 && !destroysOld: // instances still exist under the old name, and this plan doesn't destroy them first
+	case len(state.OldInstances) > 0 && !destroysOld: // instances still exist under the old name, and this plan doesn't destroy them first
 		return fmt.Sprintf("renamed_from is %q, which still runs. Remove create_before_destroy, and run `terraform untaint` if it is tainted. "+
 			"If the resource has a new label or key, add this block with both addresses:\n\n%s", r.From, movedBlock)
 	}

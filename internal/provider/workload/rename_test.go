@@ -21,18 +21,18 @@ func TestWhenANewNameIsRefused(t *testing.T) {
 		replaces, consents bool
 		want               string
 	}{
-		{what: "no data", state: state{Users: running}, consents: true},
+		{what: "no data", state: state{OldInstances: running}, consents: true},
 		{what: "only a history", state: state{HasHistory: true}, replaces: true},
-		{what: "a history that is in use", state: state{HasHistory: true, Users: running}, consents: true, want: "still runs"},
-		{what: "no renamed_from", state: state{Volumes: one}, replaces: true, want: "it would start with empty volumes"},
-		{what: "a replacement", state: state{Volumes: one, Users: running}, replaces: true, consents: true},
-		{what: "after a destroy", state: state{Volumes: one}, consents: true},
-		{what: "beside the old one", state: state{Volumes: one, Users: running}, consents: true, want: "still runs"},
-		{what: "shared volumes", state: state{Shared: "/mnt/default/web"}, replaces: true, consents: true, want: "rename that folder"},
-		{what: "shared volumes that are in use", state: state{Shared: "/mnt/web", HasHistory: true, Users: running}, consents: true, want: "still runs"},
-		{what: "an obstacle", state: state{Volumes: one, Obstacle: "instance blog exists"}, consents: true, want: "instance blog exists."},
-		{what: "both names have data", state: state{Volumes: one, Rivals: one}, replaces: true, consents: true, want: "the earlier data of this name"},
-		{what: "renamed_from is left over", state: state{Volumes: one, Rivals: one, Users: running}, consents: true},
+		{what: "a history that is in use", state: state{HasHistory: true, OldInstances: running}, consents: true, want: "still runs"},
+		{what: "no renamed_from", state: state{ToRename: one}, replaces: true, want: "it would start with empty volumes"},
+		{what: "a replacement", state: state{ToRename: one, OldInstances: running}, replaces: true, consents: true},
+		{what: "after a destroy", state: state{ToRename: one}, consents: true},
+		{what: "beside the old one", state: state{ToRename: one, OldInstances: running}, consents: true, want: "still runs"},
+		{what: "shared volumes", state: state{SharedFolder: "/mnt/default/web"}, replaces: true, consents: true, want: "rename that folder"},
+		{what: "shared volumes that are in use", state: state{SharedFolder: "/mnt/web", HasHistory: true, OldInstances: running}, consents: true, want: "still runs"},
+		{what: "an obstacle", state: state{ToRename: one, Obstacle: "instance blog exists"}, consents: true, want: "instance blog exists."},
+		{what: "both names have data", state: state{ToRename: one, Conflicting: one}, replaces: true, consents: true, want: "the earlier data of this name"},
+		{what: "renamed_from is left over", state: state{ToRename: one, Conflicting: one, OldInstances: running}, consents: true},
 	} {
 		got := whyNotRenamed(rollout.Renaming{From: "web", To: "blog"}, c.state, c.replaces, c.consents)
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
@@ -52,17 +52,17 @@ func TestWhichNewNameGetsTheData(t *testing.T) {
 		takesData bool
 		says      string
 	}{
-		{"with renamed_from", renameRequest{destroysOld: true, isConfirmed: true}, state{Volumes: one}, true, ""},
-		{"without it", renameRequest{destroysOld: true}, state{Volumes: one}, false, "it would start with empty volumes"},
+		{"with renamed_from", renameRequest{destroysOld: true, isConfirmed: true}, state{ToRename: one}, true, ""},
+		{"without it", renameRequest{destroysOld: true}, state{ToRename: one}, false, "it would start with empty volumes"},
 		{"no data", renameRequest{isConfirmed: true}, state{}, false, ""},
 		{"only a history, which is not asked for", renameRequest{}, state{HasHistory: true}, false, ""},
-		{"an empty start", renameRequest{startsEmpty: true}, state{Volumes: one}, false, "which are kept"},
+		{"an empty start", renameRequest{startsEmpty: true}, state{ToRename: one}, false, "which are kept"},
 		{"an empty start without data", renameRequest{startsEmpty: true}, state{}, false, ""},
 		{
-			"a volume without retain", renameRequest{destroysOld: true, isConfirmed: true}, state{Volumes: one, Doomed: doomed},
+			"a volume without retain", renameRequest{destroysOld: true, isConfirmed: true}, state{ToRename: one, NotRetained: doomed},
 			true, "which the destroy deletes",
 		},
-		{"such a volume without a destroy", renameRequest{isConfirmed: true}, state{Volumes: one, Doomed: doomed}, true, ""},
+		{"such a volume without a destroy", renameRequest{isConfirmed: true}, state{ToRename: one, NotRetained: doomed}, true, ""},
 	} {
 		takesData, diags := c.wish.decide("App", rollout.Renaming{From: "web", To: "blog"}, c.state)
 		if takesData != c.takesData || (len(diags) == 0) != (c.says == "") || !strings.Contains(fmt.Sprint(diags), c.says) {

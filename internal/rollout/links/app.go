@@ -126,7 +126,7 @@ func withoutLocking(e *rollout.Engine) *rollout.Engine {
 // from the owner's Apps.
 func (l *Set) start(ctx context.Context, p *Placement, ownerApps []plan.Request) error {
 	if !p.isCurrent() {
-		template, err := l.Engine.HostLike(ctx, ownerApps)
+		template, err := l.Engine.ToolboxHostFor(ctx, ownerApps)
 		if err != nil {
 			return err
 		}

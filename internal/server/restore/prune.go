@@ -122,7 +122,7 @@ func expectedPoint(changes []PlannedApp, volumes []Volume) []Point {
 			p.Reason = Update
 		}
 	}
-	if !takesPoint || changes[0].Want.LeavesData() { // LeavesData: no new instance can write to the data
+	if !takesPoint || changes[0].Want.LeavesData() { // RetainsData: no new instance can write to the data
 		return nil
 	}
 	p.Volumes = appendUnique(nil, volumes)

@@ -25,7 +25,7 @@ func (s Stack) CheckFolders(ctx context.Context, e *rollout.Engine, folders []Fo
 	if len(folders) == 0 {
 		return nil
 	}
-	host, err := e.HostLike(ctx, s.Services) // where a toolbox for these services runs
+	host, err := e.ToolboxHostFor(ctx, s.Services) // where a toolbox for these services runs
 	if err != nil {
 		return err
 	}

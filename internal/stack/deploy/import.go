@@ -60,7 +60,7 @@ func (s Stack) ImportAll(ctx context.Context, e *rollout.Engine) (warnings app.W
 	if len(s.Imports) == 0 {
 		return nil, nil
 	}
-	host, err := e.HostLike(ctx, s.Services)
+	host, err := e.ToolboxHostFor(ctx, s.Services)
 	if err != nil {
 		return nil, err
 	}

@@ -23,7 +23,7 @@ func (s Stack) ImportStopped(ctx context.Context, e *rollout.Engine) (warnings a
 	if !slices.ContainsFunc(s.Imports, func(imp Import) bool { return imp.Stopped }) {
 		return nil, nil
 	}
-	host, err := e.HostLike(ctx, s.Services)
+	host, err := e.ToolboxHostFor(ctx, s.Services)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +98,7 @@ func FinishImports(ctx context.Context, e *rollout.Engine, stack string, service
 // mayMapIDsDifferently reports whether a service may map its user IDs to other host IDs than the toolbox, the temporary container that does the copy.
 func (s Stack) mayMapIDsDifferently(ctx context.Context, e *rollout.Engine) bool {
 	for n := range s.Services {
-		if at, err := e.HostLike(ctx, s.Services[n:n+1]); err != nil || volume.HasOwnIDs(at.Config) {
+		if at, err := e.ToolboxHostFor(ctx, s.Services[n:n+1]); err != nil || volume.HasOwnIDs(at.Config) {
 			return true
 		}
 	}

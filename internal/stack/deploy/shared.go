@@ -118,7 +118,7 @@ func (s Stack) CheckShared(ctx context.Context, e *rollout.Engine, folders []Fol
 // withSharedStorage calls use with access to the shared storage as the given node sees it. It reports a permanent error as inventory.ErrRefused, with
 // advice.
 func (s Stack) withSharedStorage(ctx context.Context, e *rollout.Engine, node string, use func(toolbox.Storage) error) error {
-	host, err := e.HostLike(ctx, s.Services)
+	host, err := e.ToolboxHostFor(ctx, s.Services)
 	if err != nil {
 		return err
 	}

@@ -176,7 +176,7 @@ func EndForDestroy(ctx context.Context, e *rollout.Engine, stack string, observe
 // WithVolumeHelper returns an engine that can write to a volume even while two nodes have a volume of that name, as they do during a move or while an
 // abandoned copy exists. The engine then writes through a temporary container that mounts the volume; see incus.VolumeHelper.
 func WithVolumeHelper(e *rollout.Engine, services []plan.Request) *rollout.Engine {
-	host := func(ctx context.Context) (toolbox.Host, error) { return e.HostLike(ctx, services) }
+	host := func(ctx context.Context) (toolbox.Host, error) { return e.ToolboxHostFor(ctx, services) }
 
 	const noTargetNode = ""
 	copied := *e
