@@ -78,7 +78,7 @@ type Cluster struct {
 	// passwords and settings in it than the configured ones. It is set only in calls to Found and Join.
 	Restored bool
 	Machine  Machine
-	Look     Prober
+	Prober   Prober
 }
 
 // Peer is an instance of a clustered App.

@@ -67,8 +67,8 @@ func (c Container) Or(other Container) Container {
 const (
 	// CommandKey is the Incus key for the command line. It is set only on instances created from container images.
 	CommandKey = "oci.entrypoint"
-	// SignalKey is the Incus key for the stop signal. Its value may also contain other LXC settings.
-	SignalKey = "raw.lxc"
+	// RawLXCKey is the Incus key for the stop signal. Its value may also contain other LXC settings.
+	RawLXCKey = "raw.lxc"
 	// HomeKey is the Incus key for the home folder. Earlier releases set it if the user was given by name.
 	HomeKey = "environment.HOME"
 )
@@ -99,7 +99,7 @@ func (c Container) Config() map[string]string {
 		config["oci.cwd"] = c.WorkingDir
 	}
 	if c.StopSignal != "" {
-		config[SignalKey] = SignalConfig(c.StopSignal)
+		config[RawLXCKey] = SignalConfig(c.StopSignal)
 	}
 	return config
 }
@@ -129,7 +129,7 @@ func (c Container) Keyless() map[string]any {
 	return all
 }
 
-// SignalConfig returns the value of SignalKey for a stop signal.
+// SignalConfig returns the value of RawLXCKey for a stop signal.
 func SignalConfig(signal string) string { return "lxc.signal.halt = " + signal }
 
 var plainWord = regexp.MustCompile(`^[A-Za-z0-9_@%+=:,./-]+$`)

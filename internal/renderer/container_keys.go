@@ -52,7 +52,7 @@ type Process struct {
 func ProcessOf(config map[string]string) Process {
 	uid, _ := strconv.ParseUint(config["oci.uid"], 10, 32) // unset for root
 	gid, _ := strconv.ParseUint(config["oci.gid"], 10, 32)
-	p := Process{UID: uint32(uid), GID: uint32(gid), Dir: config["oci.cwd"], Environment: emptyVariables(config[SignalKey])}
+	p := Process{UID: uint32(uid), GID: uint32(gid), Dir: config["oci.cwd"], Environment: emptyVariables(config[RawLXCKey])}
 
 	if s, launched := launcher.Parse(config[launcher.Key]); launched {
 		p.Prefix = []string{launcher.Path, launcher.Exec}
@@ -69,7 +69,7 @@ func (c Container) Differences(other Container) []string {
 	a, b := c.Config(), other.Config()
 	// Each entry is the name of an argument, followed by the Incus keys that store it. Keyless covers the arguments that no key stores.
 	for _, argument := range [][]string{
-		{"command", CommandKey}, {"args"}, {"user", "oci.uid", "oci.gid"}, {"working_dir", "oci.cwd"}, {"stop_signal", SignalKey}, {"extra_hosts"}, {"init"},
+		{"command", CommandKey}, {"args"}, {"user", "oci.uid", "oci.gid"}, {"working_dir", "oci.cwd"}, {"stop_signal", RawLXCKey}, {"extra_hosts"}, {"init"},
 		{"stdin_open"}, {"options"},
 	} {
 		sameKeyless := reflect.DeepEqual(c.Keyless()[argument[0]], other.Keyless()[argument[0]])

@@ -51,7 +51,7 @@ func (d dialing) Promote(ctx context.Context, h renderer.Handover) error {
 
 func (d dialing) Leave(ctx context.Context, c renderer.Cluster) error {
 	d.before("leave", c.Self.Instance)
-	conn, err := c.Look.Dial(ctx, c.Self.Target, 2379)
+	conn, err := c.Prober.Dial(ctx, c.Self.Target, 2379)
 	if err == nil {
 		_, err = conn.Write([]byte("remove " + c.Self.Instance))
 		_ = conn.Close()

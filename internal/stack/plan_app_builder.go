@@ -95,7 +95,7 @@ func (b appBuilder) appOf(s compose.Service, image compose.Image) (a renderer.Ap
 		a.Config["cluster.evacuate"] = "stop" // on another node, a service would lack its volumes and the other services
 	}
 	for key, value := range o.Config {
-		if key == renderer.SignalKey && a.Config[key] != "" {
+		if key == renderer.RawLXCKey && a.Config[key] != "" {
 			value = a.Config[key] + "\n" + value // this key holds lines of raw settings, so keep those from the Compose file
 		}
 		a.Config[key] = value

@@ -29,7 +29,7 @@ var (
 // seal returns the devices that override an App's devices in the sandbox. config and devices must include the entries from the App's profiles. seal also
 // records the features that the sandbox lacks as a result, and whether the App can't be isolated at all.
 func (t *trial) seal(appName string, config map[string]string, devices map[string]map[string]string) map[string]map[string]string {
-	if unsafeLXCSettings.MatchString(config[renderer.SignalKey]) || config["raw.qemu"]+config["raw.qemu.conf"] != "" { // SignalKey is raw.lxc
+	if unsafeLXCSettings.MatchString(config[renderer.RawLXCKey]) || config["raw.qemu"]+config["raw.qemu.conf"] != "" { // RawLXCKey is raw.lxc
 		t.unsealableApps = append(t.unsealableApps, appName)
 	}
 
@@ -94,7 +94,7 @@ func mayHaveSockets(disk map[string]string) bool {
 // has not set a host name there. expanded is the configuration including profiles.
 func (t *trial) keepHostName(config, expanded map[string]string, name string) {
 	const key = "lxc.uts.name"
-	const rawLXC = renderer.SignalKey
+	const rawLXC = renderer.RawLXCKey
 	if lines := config[rawLXC]; t.allowsRawLXC && lines == expanded[rawLXC] && !strings.Contains(lines, key) {
 		config[rawLXC] = strings.TrimSpace(lines + "\n" + key + " = " + name)
 	}

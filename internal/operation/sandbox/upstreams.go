@@ -122,7 +122,7 @@ func (t *trial) copyUpstreams(ctx context.Context, copies []volume.Stored) error
 			post.Config[key] = ""
 		}
 		post.Config[app.KeyHaltedBackup] = ""
-		const rawLXC = renderer.SignalKey
+		const rawLXC = renderer.RawLXCKey
 		post.Config[rawLXC] = logs.Without(raw.Config[rawLXC]) // remove the lines for the log volume, which the copy lacks
 		if raw.Config[rawLXC] != "" {
 			t.keepHostName(post.Config, raw.ExpandedConfig, raw.Name)

@@ -23,7 +23,7 @@ import (
 
 // whyNoLauncher returns the reason why a new container can't use the launcher, or "" if it can.
 func (s *Setup) whyNoLauncher(spec renderer.Spec) string {
-	const rawLXCKey = renderer.SignalKey
+	const rawLXCKey = renderer.RawLXCKey
 
 	switch command := s.commandLine(spec); {
 	case s.launcherBinary == "":
@@ -269,5 +269,5 @@ func (s *Setup) Files(spec renderer.Spec) (all []renderer.File) {
 // then keeps the image's /run and its owner, as in Docker. With a read-only root file system, the tmpfs is more useful.
 func (s *Setup) needsRunMarker(spec renderer.Spec) bool {
 	alreadyPresent := slices.ContainsFunc(spec.Files, func(f renderer.File) bool { return f.Path == renderer.KeepsRun })
-	return s.App.IsService() && !alreadyPresent && !strings.Contains(spec.Config[renderer.SignalKey], renderer.ReadOnlyRoot)
+	return s.App.IsService() && !alreadyPresent && !strings.Contains(spec.Config[renderer.RawLXCKey], renderer.ReadOnlyRoot)
 }

@@ -47,7 +47,7 @@ const cleanerArguments = `$LXC_PID "${root%/*}"`
 
 // ServesWaits reports whether the instance with this configuration has a NAT cleaner that can make clients wait.
 func ServesWaits(config map[string]string) bool {
-	rawLXC := config[renderer.SignalKey]
+	rawLXC := config[renderer.RawLXCKey]
 	return strings.Contains(rawLXC, cleanerArguments)
 }
 

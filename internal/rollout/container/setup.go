@@ -3,7 +3,7 @@
 //
 // Most of that work is done by the launcher, a small program that the provider copies into the container. The launcher starts first, prepares what
 // Docker would, and then runs the image's program. Starting it usually takes low-level LXC settings (raw.lxc), which a restricted Incus project may
-// forbid. In the code, the key raw.lxc appears as renderer.SignalKey, because it also carries the stop signal.
+// forbid. In the code, the key raw.lxc appears as renderer.RawLXCKey, because it also carries the stop signal.
 //
 // A spec (renderer.Spec) is the desired configuration of one replica. A service is an App that belongs to a stack, that is, to a Compose file.
 //
@@ -149,8 +149,8 @@ func (s *Setup) Configure(spec renderer.Spec, config map[string]string, devices 
 	launcherLines := s.configureLauncher(spec, config)
 	if AllowsLowLevel(s.Site) {
 		userChoseSignal := s.App.Container.StopSignal != ""
-		config[renderer.SignalKey] = renderer.RawLXC(s.stopSignal(spec), userChoseSignal, launcherLines,
-			profileValue(s.Site, renderer.SignalKey), spec.Config[renderer.SignalKey])
+		config[renderer.RawLXCKey] = renderer.RawLXC(s.stopSignal(spec), userChoseSignal, launcherLines,
+			profileValue(s.Site, renderer.RawLXCKey), spec.Config[renderer.RawLXCKey])
 	}
 	if keepsLog := AllowsLowLevel(s.Site) && len(launcherLines) > 0 && !s.WithoutLog && !app.IsAgent(config); keepsLog {
 		logs.Attach(s.Site, config, devices, s.imageLabel())

@@ -91,7 +91,7 @@ func (m *Cluster) readApp(ctx context.Context) (inventory.App, error) {
 
 // clusterView converts the App's instances to a renderer.Cluster. key and name are as for Read.
 func (m *Cluster) clusterView(a inventory.App, key, name string) renderer.Cluster {
-	c := renderer.Cluster{App: m.Want.AppOf(key), Self: renderer.Peer{Replica: key}, Forming: m.Plan.Forming, Machine: m.Instances, Look: m.Look}
+	c := renderer.Cluster{App: m.Want.AppOf(key), Self: renderer.Peer{Replica: key}, Forming: m.Plan.Forming, Machine: m.Instances, Prober: m.Look}
 	// The replicas are the configured ones and, unless the whole cluster is replaced, those in Terraform's state.
 	c.Replicas = slices.Collect(maps.Keys(m.Plan.Rendered))
 	if !m.Plan.Reforms() {

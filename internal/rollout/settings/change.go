@@ -54,8 +54,8 @@ func (c Target) Put(raw *incus.Instance) incus.InstancePut {
 	// Write the target's keys, and the tags with its hashes and version.
 	put.Config = inventory.Patched(put.Config, c.Boot.Keys(spec, put.Config))
 	maps.Copy(put.Config, spec.Config)
-	if given, set := spec.Config[renderer.SignalKey]; set { // raw.lxc: replace the user's lines, but keep those that the provider has added
-		put.Config[renderer.SignalKey] = renderer.WithConfiguredLXC(raw.Config[renderer.SignalKey], given)
+	if given, set := spec.Config[renderer.RawLXCKey]; set { // raw.lxc: replace the user's lines, but keep those that the provider has added
+		put.Config[renderer.RawLXCKey] = renderer.WithConfiguredLXC(raw.Config[renderer.RawLXCKey], given)
 	}
 	maps.Copy(put.Config, spec.InPlace.Config)
 	delete(put.Config, app.KeyHeld) // the instance is no longer suspended

@@ -82,7 +82,7 @@ func create(ctx context.Context, instances *instance.Client, host Host) (_ *Tool
 	t := &Toolbox{instances: instances, name: temporary.ToolboxName(host.Owner), idMapSupport: map[string]bool{}}
 	post := temporary.Toolbox(t.name, host.Owner, host.Config, host.Devices)
 	if len(host.nfsShares) > 0 {
-		const rawLXCKey = renderer.SignalKey // raw.lxc, which takes any LXC settings
+		const rawLXCKey = renderer.RawLXCKey // raw.lxc, which takes any LXC settings
 		post.Config[rawLXCKey] = strings.Join(lxc.ShareLines(host.nfsShares), "\n")
 	}
 	if host.initialDisk != nil {

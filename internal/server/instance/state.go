@@ -119,8 +119,8 @@ func (c *Client) SetCommand(ctx context.Context, name string, command []string) 
 		if old == launcher.Path {
 			delete(config, renderer.CommandKey)
 		}
-	case now.Config[renderer.SignalKey] != "":
-		config[renderer.SignalKey] = lxc.WithCommand(now.Config[renderer.SignalKey], command)
+	case now.Config[renderer.RawLXCKey] != "":
+		config[renderer.RawLXCKey] = lxc.WithCommand(now.Config[renderer.RawLXCKey], command)
 	}
 	if err := c.Stop(ctx, name, false); err != nil { // stop before the patch, so that a retry after an interruption still sees the old command
 		return err

@@ -135,8 +135,8 @@ func (c *Client) warnOfKill(raw *incus.Instance, timeout time.Duration) {
 		lost = "The data on its volumes, and any snapshot taken after the stop, may be incomplete."
 	}
 	initAdvice := ""
-	// Without an init process, a command that is set in raw.lxc (SignalKey) runs as process 1.
-	if settings, _ := launcher.Parse(raw.Config[launcher.Key]); !settings.Init && lxc.SetsCommand(raw.Config[renderer.SignalKey]) {
+	// Without an init process, a command that is set in raw.lxc (RawLXCKey) runs as process 1.
+	if settings, _ := launcher.Parse(raw.Config[launcher.Key]); !settings.Init && lxc.SetsCommand(raw.Config[renderer.RawLXCKey]) {
 		initAdvice = ", or init = true: process 1 ignores each signal for which it has no handler"
 	}
 	c.Warn("Instance killed", "instance %s did not stop within %s and was killed. %s "+

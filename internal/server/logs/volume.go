@@ -45,7 +45,7 @@ func (v Volume) tree() incus.FileTree { return incus.FileTree{Pool: v.Pool, Volu
 var plainName = regexp.MustCompile(`^[\w.-]+$`)
 
 // Attach adds the log volume to the devices of a new container, and the LXC hooks that write the log to its config. It changes nothing if the
-// container cannot have a log. config must already contain the provider's tags and raw.lxc (renderer.SignalKey). version becomes part of the name of
+// container cannot have a log. config must already contain the provider's tags and raw.lxc (renderer.RawLXCKey). version becomes part of the name of
 // each run's file.
 //
 // In a cluster, a replica has a separate log volume on each node. Such a local volume would make the evacuation of the node fail, so it is only added
@@ -53,7 +53,7 @@ var plainName = regexp.MustCompile(`^[\w.-]+$`)
 func Attach(target site.Site, config map[string]string, devices map[string]map[string]string, version string) {
 	tags, _, _ := app.ParseTags(config)
 	v := Volume{rootPool(target, devices), app.LogVolume(tags.App, tags.Replica)}
-	canUseHooks := !strings.Contains(config[renderer.SignalKey], "lxc.console.") && plainName.MatchString(target.Project)
+	canUseHooks := !strings.Contains(config[renderer.RawLXCKey], "lxc.console.") && plainName.MatchString(target.Project)
 	staysOnNode := true
 	if target.Mode == fleet.Cluster {
 		node := config["environment.HOMELABOPS_NODE"]
@@ -79,8 +79,8 @@ func Attach(target site.Site, config map[string]string, devices map[string]map[s
 	}
 
 	// Insert the hooks after the first line, by which package renderer recognizes the value.
-	first, rest, _ := strings.Cut(config[renderer.SignalKey], "\n")
-	config[renderer.SignalKey] = first + "\n" + hookLines(size, project+"_"+v.Name, tags.Generation, version) + "\n" + rest
+	first, rest, _ := strings.Cut(config[renderer.RawLXCKey], "\n")
+	config[renderer.RawLXCKey] = first + "\n" + hookLines(size, project+"_"+v.Name, tags.Generation, version) + "\n" + rest
 }
 
 // mayRotate reports whether an instance may write to its log volume, which the launcher's watcher process needs to keep the log short. A privileged

@@ -132,7 +132,7 @@ func hasConfiguredMount(i *inventory.Instance, point string) bool {
 			return true
 		}
 	}
-	rawLXC := i.Config[renderer.SignalKey]
+	rawLXC := i.Config[renderer.RawLXCKey]
 	for line := range strings.Lines(rawLXC) { // the second field of lxc.mount.entry is the mount point
 		key, value, _ := strings.Cut(line, "=")
 		if fields := strings.Fields(value); strings.TrimSpace(key) == "lxc.mount.entry" && len(fields) > 1 && path.Join("/", fields[1]) == point {

@@ -88,7 +88,7 @@ const maxLogReads = 3
 // most recently started instance first, because that instance's list is the least likely to be outdated.
 func readChains(ctx context.Context, server Incus, instances []incus.Instance) (chains []string, isKnown bool, err error) {
 	reporters := slices.DeleteFunc(slices.Clone(instances), func(raw incus.Instance) bool {
-		rawLXC := raw.Config[renderer.SignalKey]
+		rawLXC := raw.Config[renderer.RawLXCKey]
 		return !raw.Running() || !strings.Contains(rawLXC, LogFolder)
 	})
 	if len(reporters) == 0 {

@@ -43,7 +43,7 @@ func TestWhichRulesANodeHasLost(t *testing.T) {
 		raw.Config = map[string]string{app.KeyApp: name}
 		raw.ExpandedDevices = map[string]map[string]string{"eth0": {"network": network}, "root": {"type": "disk"}}
 		if reports {
-			raw.Config[renderer.SignalKey] = nftables.LogFolder
+			raw.Config[renderer.RawLXCKey] = nftables.LogFolder
 			raw.Devices = map[string]map[string]string{"port": {"type": "proxy", "nat": "true"}, "relay": {"type": "proxy"}, "odd": {"type": "none", "nat": "true"}}
 		}
 		return raw

@@ -168,7 +168,7 @@ func drift(i *inventory.Instance, want renderer.Spec) []string {
 	var keys []string
 	for _, config := range []map[string]string{want.Config, want.InPlace.Config} {
 		for key, value := range config {
-			if key == renderer.SignalKey {
+			if key == renderer.RawLXCKey {
 				value = renderer.WithConfiguredLXC(i.Config[key], value)
 			}
 			held := i.Tags.Phase == app.Candidate && (key == renderer.RestartKey || key == inventory.BootKey) // off until the promotion
@@ -228,7 +228,7 @@ func added(i *inventory.Instance, want Rendered) []string {
 		}
 	}
 	for key := range i.Config {
-		if key == renderer.SignalKey && strings.HasPrefix(i.Config[key], renderer.SignalConfig("")) {
+		if key == renderer.RawLXCKey && strings.HasPrefix(i.Config[key], renderer.SignalConfig("")) {
 			continue
 		}
 		if _, set := want.Spec.InPlace.Config[key]; set || inventory.IsBootDefault(i.Config, key) {

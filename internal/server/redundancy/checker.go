@@ -82,7 +82,7 @@ func (c Checker) Inspect(ctx context.Context, a inventory.App, before Findings) 
 
 	tracker := &accessTracker{} // records whether a request has failed to reach its instance
 	cluster := clusterOf(kind, a)
-	cluster.Look = trackingProber{c.Look, tracker}
+	cluster.Prober = trackingProber{c.Look, tracker}
 	cluster.Machine = trackingMachine{c.Machine, tracker}
 	if len(cluster.Running()) == 0 { // stopped instances are reported elsewhere
 		return Findings{IsUnknown: true}

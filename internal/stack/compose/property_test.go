@@ -38,7 +38,7 @@ func checkInvariants(t *testing.T, p *Project) {
 			}
 			names[name] = true
 		}
-		for line := range strings.Lines(a.Config[renderer.SignalKey]) {
+		for line := range strings.Lines(a.Config[renderer.RawLXCKey]) {
 			if !lxcLine.MatchString(strings.TrimSuffix(line, "\n")) {
 				t.Errorf("raw.lxc has %q", line)
 			}

@@ -237,7 +237,7 @@ func (c *converter) readHealth() {
 func (c *converter) checkApp() {
 	a := &c.App
 	if len(c.rawLXCLines) > 0 {
-		a.Config[renderer.SignalKey] = strings.Join(c.rawLXCLines, "\n") // the Incus option raw.lxc
+		a.Config[renderer.RawLXCKey] = strings.Join(c.rawLXCLines, "\n") // the Incus option raw.lxc
 	}
 
 	// Validate a copy without Config, which comes from the converter and not from the user.

@@ -114,7 +114,7 @@ func (c *conversion) dumpInstanceRequest() incus.InstancesPost {
 	post := c.baseRequest(Dump)
 	post.Source = incus.InstanceSource{Type: "copy", Source: c.oldInstance.Name, InstanceOnly: true, AllowInconsistent: true}
 	for key := range c.oldInstance.Config { // Incus copies every key that the request omits, so clear the unwanted ones
-		if strings.HasPrefix(key, app.TagPrefix) || key == renderer.SignalKey || key == inventory.NoStartKey || strings.HasPrefix(key, "linux.sysctl.") {
+		if strings.HasPrefix(key, app.TagPrefix) || key == renderer.RawLXCKey || key == inventory.NoStartKey || strings.HasPrefix(key, "linux.sysctl.") {
 			post.Config[key] = ""
 		}
 	}

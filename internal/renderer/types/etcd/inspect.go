@@ -72,7 +72,7 @@ func (r Renderer) connectAsMember(ctx context.Context, c renderer.Cluster) (*ses
 	a := c.App
 	a.Params, _ = renderer.CheckParams(r.Type().Params, given) // the apply that stored them has validated them
 
-	s := &session{app: a, dialer: c.Look}
+	s := &session{app: a, dialer: c.Prober}
 	if a.Params.Bool("client_tls") {
 		var err error
 		for _, peer := range c.Running() {

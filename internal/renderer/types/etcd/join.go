@@ -56,7 +56,7 @@ func join(ctx context.Context, c renderer.Cluster) error {
 			return err
 		}
 	}
-	if j.session, err = connect(c.App, c.Look, c.Machine, c.Peers); err != nil {
+	if j.session, err = connect(c.App, c.Prober, c.Machine, c.Peers); err != nil {
 		return err
 	}
 	defer j.session.close()

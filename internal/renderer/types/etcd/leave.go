@@ -19,7 +19,7 @@ func (Renderer) Leave(ctx context.Context, c renderer.Cluster) error {
 	if c.Forming || alone(c) {
 		return nil
 	}
-	s, err := connect(c.App, c.Look, c.Machine, c.Peers)
+	s, err := connect(c.App, c.Prober, c.Machine, c.Peers)
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 // time. Dead members follow, then the others, and the leader comes last. If no voter responds, the order doesn't matter,
 // because Preflight then refuses every step.
 func (Renderer) Order(ctx context.Context, c renderer.Cluster, keys []string) ([]string, error) {
-	s, err := connect(c.App, c.Look, c.Machine, c.Peers)
+	s, err := connect(c.App, c.Prober, c.Machine, c.Peers)
 	if err != nil {
 		return nil, err
 	}

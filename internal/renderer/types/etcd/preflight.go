@@ -25,7 +25,7 @@ func (Renderer) Preflight(ctx context.Context, c renderer.Cluster, step renderer
 	if c.Forming {
 		return nil
 	}
-	s, err := connect(c.App, c.Look, c.Machine, c.Peers)
+	s, err := connect(c.App, c.Prober, c.Machine, c.Peers)
 	if err != nil {
 		return err
 	}

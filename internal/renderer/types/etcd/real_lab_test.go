@@ -114,7 +114,7 @@ func (r *real) now(p renderer.Peer) renderer.Peer {
 }
 
 func (r *real) clusterOf(self renderer.Peer) renderer.Cluster {
-	return renderer.Cluster{App: r.app, Self: r.now(self), Peers: r.all(), Machine: r, Look: r.Prober}
+	return renderer.Cluster{App: r.app, Self: r.now(self), Peers: r.all(), Machine: r, Prober: r.Prober}
 }
 
 // create creates and starts an instance and waits for its address.

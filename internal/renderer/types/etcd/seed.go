@@ -143,5 +143,5 @@ func (r Renderer) addVoter(ctx context.Context, c renderer.Cluster) error {
 	if err := r.Join(ctx, c); err != nil {
 		return err
 	}
-	return r.Promote(ctx, renderer.Handover{App: c.App, Green: c.Self.Target, Peers: c.Peers, Machine: c.Machine, Look: c.Look})
+	return r.Promote(ctx, renderer.Handover{App: c.App, Green: c.Self.Target, Peers: c.Peers, Machine: c.Machine, Look: c.Prober})
 }

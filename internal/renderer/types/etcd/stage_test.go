@@ -63,7 +63,7 @@ func (s *stage) form(members int) {
 
 // clusterOf returns what the engine passes to Preflight, Join and Leave for an instance.
 func (s *stage) clusterOf(self renderer.Peer) renderer.Cluster {
-	return renderer.Cluster{App: s.app, Self: s.now(self), Peers: slices.Clone(s.peers), Machine: s.fake, Look: s.look()}
+	return renderer.Cluster{App: s.app, Self: s.now(self), Peers: slices.Clone(s.peers), Machine: s.fake, Prober: s.look()}
 }
 
 // now returns the current state of a peer.

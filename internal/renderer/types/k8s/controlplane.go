@@ -116,14 +116,14 @@ func (ControlPlane) Reload(ctx context.Context, m renderer.Machine, a renderer.A
 func (ControlPlane) CheckSkew(ctx context.Context, c renderer.Cluster, _ map[string]string) (version.Compatibility, error) {
 	var nodes struct{ Items []node }
 	if !c.Forming {
-		api := clientFor(c.Look, others(c)...)
+		api := clientFor(c.Prober, others(c)...)
 		defer api.close()
 		if err := api.get(ctx, "/api/v1/nodes", &nodes); err != nil {
 			return version.Compatibility{}, err
 		}
 	}
 	for _, server := range others(c) {
-		if v := checkStep(ctx, clientFor(c.Look, server), c.App); !v.Allowed {
+		if v := checkStep(ctx, clientFor(c.Prober, server), c.App); !v.Allowed {
 			v.Reason = "API server of " + server.Instance + ": " + v.Reason
 			return v, nil
 		}

@@ -54,7 +54,7 @@ func withEtcd(ctx context.Context, c renderer.Cluster, use func(members) error) 
 	var group sync.WaitGroup
 	for n, p := range c.Peers {
 		instances[n].peer = p
-		group.Go(func() { lists[n], instances[n].unhealthy = instances[n].connect(ctx, c.Look) })
+		group.Go(func() { lists[n], instances[n].unhealthy = instances[n].connect(ctx, c.Prober) })
 	}
 	group.Wait()
 	defer func() {

@@ -109,5 +109,5 @@ func candidateOf(h renderer.Handover) (c renderer.Cluster, ok bool) {
 			return c, false
 		}
 	}
-	return renderer.Cluster{App: h.App, Self: renderer.Peer{Target: h.Green}, Peers: h.Peers, Look: h.Look}, true
+	return renderer.Cluster{App: h.App, Self: renderer.Peer{Target: h.Green}, Peers: h.Peers, Prober: h.Look}, true
 }

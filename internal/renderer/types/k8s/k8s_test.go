@@ -118,9 +118,9 @@ func TestDeletedInstancesOfOtherNodesDoNotBlockARepair(t *testing.T) {
 func TestStackedClusterRefusesAnExternalEtcd(t *testing.T) {
 	for want, probe := range map[string]error{"remove upstreams.etcd": nil, "<nil>": errors.New("refused")} {
 		c := renderer.Cluster{
-			App:   renderer.App{AppSpec: renderer.AppSpec{Upstreams: map[string]renderer.Upstream{"etcd": {App: "dcs"}}}},
-			Peers: []renderer.Peer{{Target: renderer.Target{Addresses: []string{"192.0.2.1"}}, Running: true, Active: true}},
-			Look:  &renderertest.Prober{Answers: map[string]error{"TCP :2379": probe}},
+			App:    renderer.App{AppSpec: renderer.AppSpec{Upstreams: map[string]renderer.Upstream{"etcd": {App: "dcs"}}}},
+			Peers:  []renderer.Peer{{Target: renderer.Target{Addresses: []string{"192.0.2.1"}}, Running: true, Active: true}},
+			Prober: &renderertest.Prober{Answers: map[string]error{"TCP :2379": probe}},
 		}
 		if err := (ControlPlane{}).Preflight(t.Context(), c, renderer.StepReplace); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %q", err, want)

@@ -55,13 +55,13 @@ func (ControlPlane) Preflight(ctx context.Context, c renderer.Cluster, step rend
 	for _, p := range c.Running() {
 		// Refuse a switch from stacked to external etcd. The candidate could still join the stacked etcd, and Leave removes no members
 		// if upstreams.etcd is set. A rollback would then leave a dead member behind, which could break the quorum.
-		if !stacked(c.App) && p.Active && c.Look.TCP(ctx, p.Target, renderer.TCPProbe{Port: etcdPort}) == nil {
+		if !stacked(c.App) && p.Active && c.Prober.TCP(ctx, p.Target, renderer.TCPProbe{Port: etcdPort}) == nil {
 			return fmt.Errorf("%s runs its own etcd, and an existing cluster can't switch to another etcd: remove upstreams.etcd", p.Instance)
 		}
 	}
 	return retry(ctx, changeTimeout, func() error {
 		if step == renderer.StepRemove {
-			if _, err := clusterID(ctx, c.Look, others(c)...); err != nil {
+			if _, err := clusterID(ctx, c.Prober, others(c)...); err != nil {
 				return err
 			}
 		}
@@ -87,7 +87,7 @@ func (ControlPlane) Join(ctx context.Context, c renderer.Cluster) error {
 		}
 		servers, timeout = []renderer.Target{c.Peers[n-1].Target}, formTimeout // etcd accepts one new member at a time
 	}
-	api := clientFor(c.Look, servers...)
+	api := clientFor(c.Prober, servers...)
 	defer api.close()
 	return retry(ctx, timeout, func() error {
 		if !c.Forming {
@@ -127,16 +127,16 @@ func checkJoined(ctx context.Context, c renderer.Cluster) error {
 		c.Peers = slices.Clone(c.Peers)
 		c.Peers[0].Active = true // the first instance has created the cluster
 	}
-	own, err := clusterID(ctx, c.Look, c.Self.Target)
+	own, err := clusterID(ctx, c.Prober, c.Self.Target)
 	if err != nil {
 		return err
 	}
-	switch id, err := clusterID(ctx, c.Look, others(renderer.Cluster{Peers: c.Peers})...); {
+	switch id, err := clusterID(ctx, c.Prober, others(renderer.Cluster{Peers: c.Peers})...); {
 	case err != nil:
 		return err
 	case id != own:
 		return renderer.Terminal(fmt.Errorf("the instance has created another cluster instead of joining the existing cluster. Configure it to join the server listed in the file %s, and to use the same etcd as that server", joinPath))
-	case !stacked(c.App) && c.Look.TCP(ctx, c.Self.Target, renderer.TCPProbe{Port: etcdPort}) == nil:
+	case !stacked(c.App) && c.Prober.TCP(ctx, c.Self.Target, renderer.TCPProbe{Port: etcdPort}) == nil:
 		return renderer.Terminal(fmt.Errorf("the instance runs its own etcd, although upstreams.etcd is set. Remove upstreams.etcd, or configure Kubernetes to use the etcd addresses in the file %s", folder+etcdUpstream))
 	}
 	return withEtcd(ctx, c, func(all members) error {
@@ -152,7 +152,7 @@ func (ControlPlane) Leave(ctx context.Context, c renderer.Cluster) error {
 	if c.Forming {
 		return nil
 	}
-	api := clientFor(c.Look, others(c)...)
+	api := clientFor(c.Prober, others(c)...)
 	defer api.close()
 	if err := api.drain(ctx, c); err != nil {
 		return err

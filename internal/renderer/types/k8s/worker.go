@@ -96,7 +96,7 @@ func (w Worker) CheckSkew(ctx context.Context, c renderer.Cluster, planned map[s
 	if v, ok := planned[upstream.App]; ok {
 		return version.Skew(v, c.App.Version), nil
 	}
-	api := w.client(c.App, c.Look)
+	api := w.client(c.App, c.Prober)
 	defer api.close()
 	if !hasUpstream && api.kubeconfig == "" {
 		return version.Compatibility{}, errors.New("no Kubernetes cluster is configured: set the upstream control_plane or the secret kubeconfig")
@@ -104,7 +104,7 @@ func (w Worker) CheckSkew(ctx context.Context, c renderer.Cluster, planned map[s
 	running, err := api.version(ctx)
 	verdict := version.Skew(running, c.App.Version)
 	for _, server := range api.servers {
-		one := clientFor(c.Look, server)
+		one := clientFor(c.Prober, server)
 		if running, err := one.version(ctx); err == nil && verdict.Allowed {
 			verdict = version.Skew(running, c.App.Version)
 		}
@@ -161,7 +161,7 @@ func (w Worker) Join(ctx context.Context, c renderer.Cluster) error {
 	if c.Self.Active {
 		return nil
 	}
-	api := w.client(c.App, c.Look)
+	api := w.client(c.App, c.Prober)
 	defer api.close()
 	return retry(ctx, changeTimeout, func() error {
 		if err := api.cleanUpNodes(ctx, c); err != nil {
@@ -173,7 +173,7 @@ func (w Worker) Join(ctx context.Context, c renderer.Cluster) error {
 
 // Leave implements renderer.Clustered.
 func (w Worker) Leave(ctx context.Context, c renderer.Cluster) error {
-	api := w.client(c.App, c.Look)
+	api := w.client(c.App, c.Prober)
 	defer api.close()
 	if err := retry(ctx, changeTimeout, func() error { return api.checkReplacement(ctx, c) }); err != nil {
 		return errors.Join(err, api.uncordon(ctx, c.Self.Instance))

@@ -143,7 +143,7 @@ func target(s *server) renderer.Target {
 }
 
 func (f *fakeCluster) cluster(a renderer.App, self string) renderer.Cluster {
-	c := renderer.Cluster{App: a, Peers: f.peers(), Machine: f, Look: f.look()}
+	c := renderer.Cluster{App: a, Peers: f.peers(), Machine: f, Prober: f.look()}
 	for _, p := range c.Peers {
 		if p.Instance == self {
 			c.Self = p

@@ -20,7 +20,7 @@ func (r Renderer) Inspect(ctx context.Context, c renderer.Cluster) renderer.Insp
 	if !managed(c.App) {
 		return renderer.Inspection{}
 	}
-	p := patroniOf(c.App, c.Look, renderer.Target{})
+	p := patroniOf(c.App, c.Prober, renderer.Target{})
 	p.via = &cachingTransport{p.via, map[string]cachedResponse{}}
 
 	v, primary, err := r.findPrimary(ctx, c, p)

@@ -121,7 +121,7 @@ func (r Renderer) shareSettings(ctx context.Context, c renderer.Cluster) error {
 	if len(others) == 0 {
 		return nil
 	}
-	_, p, err := askAny(ctx, c.App, c.Look, others)
+	_, p, err := askAny(ctx, c.App, c.Prober, others)
 	if err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func (r Renderer) awaitFirstServer(ctx context.Context, c renderer.Cluster) erro
 	if err != nil || first.Instance == c.Self.Instance {
 		return err
 	}
-	p := patroniOf(c.App, c.Look, first.Target)
+	p := patroniOf(c.App, c.Prober, first.Target)
 	for range firstAttempts {
 		var v view
 		if v, err = p.cluster(ctx); err == nil {

@@ -16,7 +16,7 @@ func (r Renderer) Leave(ctx context.Context, c renderer.Cluster) error {
 	if len(others) == 0 {
 		return r.checkOnlyRunning(ctx, c)
 	}
-	v, p, err := askAny(ctx, c.App, c.Look, others)
+	v, p, err := askAny(ctx, c.App, c.Prober, others)
 	if err != nil {
 		return fmt.Errorf("could not find out whether %s is the leader: %w", c.Self.Instance, err)
 	}
@@ -35,7 +35,7 @@ func (r Renderer) checkOnlyRunning(ctx context.Context, c renderer.Cluster) erro
 	if len(c.Peers) <= 1 || !c.Self.Running || len(c.Self.Addresses) == 0 {
 		return nil
 	}
-	v, err := patroniOf(c.App, c.Look, c.Self.Target).cluster(ctx)
+	v, err := patroniOf(c.App, c.Prober, c.Self.Target).cluster(ctx)
 	if err != nil {
 		return nil // an instance whose Patroni is down can't be the leader
 	}

@@ -18,7 +18,7 @@ var errPassword = errors.New("the secret \"replication\" is not the password of 
 // checkPassword tests the replication password by connecting from the new instance to the leader. It returns an error only
 // if the password is wrong; the health gate detects all other failures.
 func (r Renderer) checkPassword(ctx context.Context, c renderer.Cluster) error {
-	v, _, err := askAny(ctx, c.App, c.Look, targets(c.Peers, c.Self.Instance))
+	v, _, err := askAny(ctx, c.App, c.Prober, targets(c.Peers, c.Self.Instance))
 	if err != nil {
 		return nil // no leader to test against; a later step fails if it needs one
 	}

@@ -158,7 +158,7 @@ func (s *stage) set(peers []renderer.Peer) {
 }
 
 func (s *stage) cluster(self renderer.Peer) renderer.Cluster {
-	return renderer.Cluster{App: s.app, Self: self, Peers: s.peers, Machine: s, Look: s.Prober}
+	return renderer.Cluster{App: s.app, Self: self, Peers: s.peers, Machine: s, Prober: s.Prober}
 }
 
 // form creates a cluster with all replicas.

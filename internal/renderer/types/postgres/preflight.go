@@ -59,7 +59,7 @@ func stepWords(c renderer.Cluster, step renderer.ClusterStep) string {
 
 // checkSteady returns an error if the cluster must not be changed now.
 func (r Renderer) checkSteady(ctx context.Context, c renderer.Cluster, step renderer.ClusterStep) error {
-	v, p, err := askAny(ctx, c.App, c.Look, targets(c.Peers, ""))
+	v, p, err := askAny(ctx, c.App, c.Prober, targets(c.Peers, ""))
 	if err != nil {
 		return err
 	}
@@ -178,7 +178,7 @@ func checkAfterStep(c renderer.Cluster, step renderer.ClusterStep, v view, leade
 // Order implements renderer.Clustered. Unhealthy instances come first, then asynchronous standbys, synchronous
 // standbys, and the leader last.
 func (r Renderer) Order(ctx context.Context, c renderer.Cluster, keys []string) ([]string, error) {
-	v, p, err := askAny(ctx, c.App, c.Look, targets(c.Peers, ""))
+	v, p, err := askAny(ctx, c.App, c.Prober, targets(c.Peers, ""))
 	if err != nil {
 		return nil, err
 	}

@@ -69,7 +69,7 @@ func (r Renderer) Found(ctx context.Context, c renderer.Cluster) error {
 	if err := r.Join(ctx, c); err != nil {
 		return err
 	}
-	primary := patroniOf(c.App, c.Look, first.Target)
+	primary := patroniOf(c.App, c.Prober, first.Target)
 	if err := r.awaitPrimary(ctx, primary); err != nil {
 		return err
 	}
