@@ -60,7 +60,7 @@ func (m *model) readDeprecated() diag.Diagnostics {
 			*a.value = *a.formerValue
 		case os.Getenv(formerVariable) != "" && os.Getenv(variable) == "":
 			*a.value = types.StringValue(os.Getenv(formerVariable))
-			diags.AddWarning(workload.Deprecated, fmt.Sprintf("%s is deprecated, but keeps working. Use %s instead.", formerVariable, variable))
+			diags.AddWarning(workload.DeprecatedTitle, fmt.Sprintf("%s is deprecated, but keeps working. Use %s instead.", formerVariable, variable))
 		}
 	}
 	return diags

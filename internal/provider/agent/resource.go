@@ -84,7 +84,7 @@ func (r *Resource[M, P]) idOf(name string) types.String {
 
 // Create implements resource.Resource.
 func (r *Resource[M, P]) Create(ctx context.Context, req resource.CreateRequest, resp *resource.CreateResponse) {
-	resp.Diagnostics.Append(r.apply(ctx, workload.Applied(req.Config, req.Plan), nil, &resp.State, resp.Identity)...)
+	resp.Diagnostics.Append(r.apply(ctx, workload.ConfigToApply(req.Config, req.Plan), nil, &resp.State, resp.Identity)...)
 	r.RecordCreated(resp.State)
 }
 
@@ -93,7 +93,7 @@ func (r *Resource[M, P]) Update(ctx context.Context, req resource.UpdateRequest,
 	prior := new(M)
 	resp.Diagnostics.Append(req.State.Get(ctx, prior)...)
 	if !resp.Diagnostics.HasError() {
-		resp.Diagnostics.Append(r.apply(ctx, workload.Applied(req.Config, req.Plan), prior, &resp.State, resp.Identity)...)
+		resp.Diagnostics.Append(r.apply(ctx, workload.ConfigToApply(req.Config, req.Plan), prior, &resp.State, resp.Identity)...)
 	}
 }
 
@@ -118,7 +118,7 @@ func (r *Resource[M, P]) apply(ctx context.Context, config tfsdk.Config, prior *
 	// nothing to look up.
 	mask.Of(ctx).LearnWith(func(context.Context, string) bool { return true })
 	warnings, err := next.Apply(timeoutCtx, r.Connection.Engine, prior)
-	diags.Append(r.Report(ctx, common.Name.ValueString(), warnings, err)...)
+	diags.Append(r.DiagnoseResult(ctx, common.Name.ValueString(), warnings, err)...)
 	if err != nil {
 		return diags
 	}
@@ -134,7 +134,7 @@ func (r *Resource[M, P]) Read(ctx context.Context, req resource.ReadRequest, res
 	state := P(new(M))
 	resp.Diagnostics.Append(req.State.Get(ctx, state)...)
 	common := state.Shared()
-	if resp.Diagnostics.HasError() || !r.Refreshes(ctx, common.ID, common.Name, resp) {
+	if resp.Diagnostics.HasError() || !r.BeginRefresh(ctx, common.ID, common.Name, resp) {
 		return
 	}
 
@@ -158,7 +158,7 @@ func (r *Resource[M, P]) Read(ctx context.Context, req resource.ReadRequest, res
 func (r *Resource[M, P]) Delete(ctx context.Context, req resource.DeleteRequest, resp *resource.DeleteResponse) {
 	state := P(new(M))
 	resp.Diagnostics.Append(req.State.Get(ctx, state)...)
-	if workload.SuccessionIn(ctx, req.Private).TakesOver(req.State.Raw) {
+	if workload.SuccessionIn(ctx, req.Private).KeepsNameAndRepo(req.State.Raw) {
 		return // Terraform is replacing the resource, and the new one takes over the agents
 	}
 
@@ -167,6 +167,6 @@ func (r *Resource[M, P]) Delete(ctx context.Context, req resource.DeleteRequest,
 	defer stop()
 	resp.Diagnostics.Append(diags...)
 	if !resp.Diagnostics.HasError() {
-		resp.Diagnostics.Append(r.Report(ctx, common.Name.ValueString(), nil, state.Destroy(timeoutCtx, r.Connection.Engine))...)
+		resp.Diagnostics.Append(r.DiagnoseResult(ctx, common.Name.ValueString(), nil, state.Destroy(timeoutCtx, r.Connection.Engine))...)
 	}
 }

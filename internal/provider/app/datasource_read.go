@@ -85,7 +85,7 @@ func (d *DataSource) Read(ctx context.Context, req datasource.ReadRequest, resp 
 	was := &workload.Draft{}
 	r := &Resource{types: d.types}
 	if written := r.written(ctx, o); written != nil {
-		was = r.Kept(ctx, written)
+		was = r.DraftOfState(ctx, written)
 	}
 	m.ID = types.StringValue(project + "/" + name)
 	m.Type, m.Version, m.Class = outcome.Text(first.Tags.Type), outcome.Text(first.Tags.Version), outcome.Text(d.classOf(was, first.Tags.Type))

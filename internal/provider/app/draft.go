@@ -22,8 +22,8 @@ type draft struct {
 	projects    map[string]string // upstream name to project, for upstreams written as "<project>/<name>"
 }
 
-// Written implements workload.Kind.
-func (r *Resource) Written(ctx context.Context, config workload.Model) *workload.Draft {
+// DraftOfConfig implements workload.Kind.
+func (r *Resource) DraftOfConfig(ctx context.Context, config workload.Model) *workload.Draft {
 	d := r.newDraft(ctx, config.(*model))
 	d.readSecretValues(config.(*model))
 	d.readMode(config.(*model).DeploymentMode)
@@ -31,12 +31,12 @@ func (r *Resource) Written(ctx context.Context, config workload.Model) *workload
 	r.CheckImageRemote(&d.Draft)
 	r.checkProjects(d)
 	r.checkUnknownKeys(ctx, d)
-	return r.Spell(&d.Draft)
+	return r.AddSpellings(&d.Draft)
 }
 
-// Kept implements workload.Kind.
-func (r *Resource) Kept(ctx context.Context, state workload.Model) *workload.Draft {
-	return r.Spell(&r.newDraft(ctx, state.(*model)).Draft)
+// DraftOfState implements workload.Kind.
+func (r *Resource) DraftOfState(ctx context.Context, state workload.Model) *workload.Draft {
+	return r.AddSpellings(&r.newDraft(ctx, state.(*model)).Draft)
 }
 
 // newDraft reads and checks the arguments. It uses neither the server nor computed attributes, so the same configuration always gives the same

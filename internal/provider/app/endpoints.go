@@ -47,13 +47,13 @@ func (m *model) lacksPorts(ports []app.Published) bool {
 }
 
 func plannedEndpoints(p *workload.Planning) types.List {
-	isEarlier := !p.New() && p.State.(*model).lacksPorts(p.Before.Want.App.Ports)
+	isEarlier := !p.IsNew() && p.State.(*model).lacksPorts(p.PriorDraft.Want.App.Ports)
 	if !p.Draft.Known("endpoint", "ports") || (isEarlier && !p.Draft.Known("image")) {
 		return types.ListUnknown(types.StringType)
 	}
 
 	a := p.Draft.Want.App
-	if isEarlier && a.Image == p.Before.Want.App.Image && slices.Equal(a.Ports, p.Before.Want.App.Ports) {
+	if isEarlier && a.Image == p.PriorDraft.Want.App.Image && slices.Equal(a.Ports, p.PriorDraft.Want.App.Ports) {
 		a.Ports = nil
 	}
 	return withPorts(endpointTexts(p.Draft.Endpoint), a.Ports)

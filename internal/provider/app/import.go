@@ -38,5 +38,5 @@ func (r *Resource) ImportState(ctx context.Context, req resource.ImportStateRequ
 			resp.Diagnostics.Append(resp.State.SetAttribute(ctx, path.Root(name), outcome.Text(value))...)
 		}
 	}
-	r.Imported(ctx, name, resp)
+	r.RecordImported(ctx, name, resp)
 }

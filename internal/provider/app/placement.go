@@ -67,11 +67,11 @@ func (r *Resource) checkGroup(ctx context.Context, p *workload.Planning) diag.Di
 		return append(diags, r.Connection.Diagnose(ctx, "list the nodes", err))
 	}
 	group := f.Group(w.Group)
-	if p.Creates() && len(group) > 0 && !slices.ContainsFunc(group, fleet.Node.Online) {
+	if p.CreatesInstance() && len(group) > 0 && !slices.ContainsFunc(group, fleet.Node.Online) {
 		diags.Append(outcome.RefusalAt("cluster_group",
 			"App %q: no node of cluster group %q is online. Bring one back or change cluster_group.", w.App.Name, w.Group))
 	}
-	if p.New() || p.Before.Want.Group == w.Group || len(group) == 0 {
+	if p.IsNew() || p.PriorDraft.Want.Group == w.Group || len(group) == 0 {
 		return diags
 	}
 	diags.Append(warnNotMoved(p, "cluster_group", fmt.Sprintf("a node of cluster group %q", w.Group), func(node string) bool {
@@ -83,7 +83,7 @@ func (r *Resource) checkGroup(ctx context.Context, p *workload.Planning) diag.Di
 // warnNotOnManager warns about replicas that stay on other nodes after a change to deployment_mode = "standalone".
 func warnNotOnManager(p *workload.Planning) diag.Diagnostics {
 	manager := p.Draft.Want.Node
-	if p.New() || p.Plan == nil || manager == "" || p.State.(*model).DeploymentMode.ValueString() == string(fleet.Standalone) {
+	if p.IsNew() || p.Plan == nil || manager == "" || p.State.(*model).DeploymentMode.ValueString() == string(fleet.Standalone) {
 		return nil
 	}
 	return warnNotMoved(p, "deployment_mode", fmt.Sprintf("the manager node %s", manager), func(node string) bool { return node == manager })

@@ -50,7 +50,7 @@ func (r *Resource) Check(p *workload.Planning) diag.Diagnostics {
 
 // CheckOnServer implements workload.Kind.
 func (r *Resource) CheckOnServer(ctx context.Context, p *workload.Planning) diag.Diagnostics {
-	diags := r.place(ctx, p.Draft, p.Creates())
+	diags := r.place(ctx, p.Draft, p.CreatesInstance())
 	if diags.HasError() {
 		return diags
 	}

@@ -108,7 +108,7 @@ func (r *Resource) describeUpstreams(ctx context.Context, d *workload.Draft) dia
 		}
 		if m := r.written(ctx, now); m != nil {
 			m.Name = types.StringValue(name)
-			if upstream := r.Kept(ctx, m); upstream.Renderer != nil { // nil for a homelabops_instance
+			if upstream := r.DraftOfState(ctx, m); upstream.Renderer != nil { // nil for a homelabops_instance
 				d.Want.Others.Upstreams[name] = upstream.Want.DesiredState
 			}
 		}

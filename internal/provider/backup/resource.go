@@ -60,7 +60,7 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 		next.Status = types.StringUnknown()
 	}
 	if onlyRepairs { // report errors as warnings, so that they don't block other resources
-		defer func() { resp.Diagnostics = workload.Postpone(resp.Diagnostics) }()
+		defer func() { resp.Diagnostics = workload.PostponeErrors(resp.Diagnostics) }()
 	}
 	resp.Diagnostics.Append(r.PlanOnServer(ctx, &next)...)
 	resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)

@@ -86,7 +86,7 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 	next.Instances = types.ListUnknown(types.StringType)
 	diags := r.PlanOnServer(ctx, &next)
 	if onlyRepairs := status != ""; onlyRepairs { // report errors as warnings, so that they don't block other resources
-		diags = workload.Postpone(diags)
+		diags = workload.PostponeErrors(diags)
 	}
 	if req.State.Raw.IsNull() && r.Connection.Known() {
 		diags.Append(outcome.Warnings(r.Noun, next.Name.ValueString(), next.installer(r.Connection.Reader).UnlistedStacks(ctx))...)

@@ -14,16 +14,16 @@ import (
 // draft is the desired state, as read from a configuration. Arguments with unknown values are left out.
 type draft struct{ workload.Draft }
 
-// Written implements workload.Kind.
-func (r *Resource) Written(ctx context.Context, config workload.Model) *workload.Draft {
+// DraftOfConfig implements workload.Kind.
+func (r *Resource) DraftOfConfig(ctx context.Context, config workload.Model) *workload.Draft {
 	d := newDraft(ctx, config.(*model))
 	r.CheckImageRemote(d)
-	return r.Spell(d)
+	return r.AddSpellings(d)
 }
 
-// Kept implements workload.Kind.
-func (r *Resource) Kept(ctx context.Context, state workload.Model) *workload.Draft {
-	return r.Spell(newDraft(ctx, state.(*model)))
+// DraftOfState implements workload.Kind.
+func (r *Resource) DraftOfState(ctx context.Context, state workload.Model) *workload.Draft {
+	return r.AddSpellings(newDraft(ctx, state.(*model)))
 }
 
 // newDraft reads and checks the arguments. It uses neither the server nor computed attributes, so the same configuration always gives the same

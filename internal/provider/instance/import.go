@@ -41,7 +41,7 @@ func (r *Resource) ImportState(ctx context.Context, req resource.ImportStateRequ
 	if resp.Diagnostics.HasError() {
 		return
 	}
-	r.Imported(ctx, name, resp)
+	r.RecordImported(ctx, name, resp)
 }
 
 // importUnmanaged imports an instance that was not created by this provider.

@@ -24,7 +24,7 @@ func (r *Resource) Check(p *workload.Planning) diag.Diagnostics {
 	if a.VM && len(a.Environment) > 0 && (p.Plan == nil || !p.Plan.Empty()) {
 		diags.AddAttributeWarning(path.Root("environment"), "Environment has no effect on services", fmt.Sprintf("Instance %q: in a virtual machine, environment applies only to `incus exec` and `exec` health checks. Use cloud-init to set variables for services.", a.Name))
 	}
-	if p.Replaces() {
+	if p.ReplacesInstance() {
 		kept := "none"
 		if len(a.Volumes) > 0 {
 			var names []string

@@ -55,7 +55,7 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 	}
 	diags := r.PlanOnServer(ctx, &next)
 	if onlyRepairs := status != ""; onlyRepairs { // report errors as warnings, so that they don't block other resources
-		diags = workload.Postpone(diags)
+		diags = workload.PostponeErrors(diags)
 	}
 	resp.Diagnostics.Append(diags...)
 	resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)

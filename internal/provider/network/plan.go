@@ -60,7 +60,7 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 		resp.Diagnostics.Append(r.warnIfInUse(ctx, &prior)...)
 		return
 	}
-	isNew, previousName := req.State.Raw.IsNull(), workload.SuccessionIn(ctx, resp.Private).Former
+	isNew, previousName := req.State.Raw.IsNull(), workload.SuccessionIn(ctx, resp.Private).FormerName
 	resp.Diagnostics.Append(r.checkOnServer(ctx, &next, isNew, previousName)...)
 }
 
@@ -75,7 +75,7 @@ func (r *Resource) checkOnServer(ctx context.Context, next *model, isNew bool, p
 	warnings, err := network.Check(ctx)
 	switch {
 	case errors.Is(err, inventory.ErrRefused), errors.Is(err, inventory.ErrExists):
-		_, diags = r.Diagnose(name, []inventory.Problem{{Err: err}})
+		_, diags = r.DiagnoseProblems(name, []inventory.Problem{{Err: err}})
 	case err != nil:
 		diags.Append(r.Connection.Diagnose(ctx, fmt.Sprintf("check network %q on the server", name), err))
 	}

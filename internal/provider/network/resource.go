@@ -73,7 +73,7 @@ func (r *Resource) apply(ctx context.Context, verb string, planned tfsdk.Plan, s
 	network.IsNew = verb == "create"
 	subnet, err := network.Apply(timeoutCtx)
 	if err != nil {
-		return append(diags, r.Report(ctx, next.Name.ValueString(), nil, err)...)
+		return append(diags, r.DiagnoseResult(ctx, next.Name.ValueString(), nil, err)...)
 	}
 
 	next.ID = types.StringValue(r.Connection.Project + "/" + next.Name.ValueString())
@@ -85,7 +85,7 @@ func (r *Resource) apply(ctx context.Context, verb string, planned tfsdk.Plan, s
 // Read implements resource.Resource.
 func (r *Resource) Read(ctx context.Context, req resource.ReadRequest, resp *resource.ReadResponse) {
 	var m model
-	if resp.Diagnostics.Append(req.State.Get(ctx, &m)...); resp.Diagnostics.HasError() || !r.Refreshes(ctx, m.ID, m.Name, resp) {
+	if resp.Diagnostics.Append(req.State.Get(ctx, &m)...); resp.Diagnostics.HasError() || !r.BeginRefresh(ctx, m.ID, m.Name, resp) {
 		return
 	}
 	ctx, stop, diags := r.Begin(ctx, "read", m.ID, m.timeouts())
@@ -129,7 +129,7 @@ func (r *Resource) ImportState(ctx context.Context, req resource.ImportStateRequ
 	case err != nil:
 		r.ImportFailed(ctx, name, err, resp)
 	default:
-		r.Imported(ctx, name, resp)
+		r.RecordImported(ctx, name, resp)
 	}
 }
 
@@ -145,7 +145,7 @@ func (r *Resource) Delete(ctx context.Context, req resource.DeleteRequest, resp 
 	}
 
 	network := r.newNetwork(r.Connection.Engine, &m)
-	isReplacedUnderSameName := workload.SuccessionIn(ctx, req.Private).TakesOver(req.State.Raw)
+	isReplacedUnderSameName := workload.SuccessionIn(ctx, req.Private).KeepsNameAndRepo(req.State.Raw)
 	var err error
 	switch {
 	case !isReplacedUnderSameName:
@@ -153,5 +153,5 @@ func (r *Resource) Delete(ctx context.Context, req resource.DeleteRequest, resp 
 	case !r.WasCreated(network.Want.Name): // with create_before_destroy, the links already belong to the new resource
 		err = network.DeleteLinks(timeoutCtx)
 	}
-	resp.Diagnostics.Append(r.Report(ctx, network.Want.Name, nil, err)...)
+	resp.Diagnostics.Append(r.DiagnoseResult(ctx, network.Want.Name, nil, err)...)
 }

@@ -57,7 +57,7 @@ func (r *Resource) Open(ctx context.Context, stored workload.Stored) (workload.W
 func (o *stackWorkload) Header() workload.Header {
 	m := cmp.Or(o.next, o.state)
 	limits := m.timeouts()
-	limits.Copies = limits.Copies || o.mayMoveVolumes()
+	limits.MayCopyData = limits.MayCopyData || o.mayMoveVolumes()
 	return workload.Header{ID: cmp.Or(o.state, o.next).ID, Name: m.Name, Limits: limits}
 }
 
@@ -114,14 +114,14 @@ func (o *stackWorkload) Goal(ctx context.Context, written tfsdk.Config) (goal op
 	o.change = change
 	if o.next.Drill.IsUnknown() { // the plan could not decide whether to run a drill, which is a trial restore of the latest backup
 		postponeDrill := change.OutdatesBackup() || change.Repairs()
-		o.next.Plan(o.state.protection(), postponeDrill)
+		o.next.PlanDrill(o.state.protection(), postponeDrill)
 	}
 	return o.next.goal(work, o.state), diags
 }
 
 // goal returns the operation that takes the stack from state to m. state is nil for a new stack.
 func (m *model) goal(work *stack.Work, state *model) operation.Goal {
-	goal := m.Request(state.protection())
+	goal := m.BackupGoal(state.protection())
 	goal.Stack = work
 	goal.Backup.Backup = work.Backup() // the settings in the argument "backup", extended by the stack's folder in shared storage
 	goal.Backup.LostData = work.LostData

@@ -37,7 +37,7 @@ func (m *model) setPlannedAttributes(c stack.Change, state *model) {
 		m.PointDetails = state.PointDetails
 	}
 	postponeDrill := c.OutdatesBackup() || c.Repairs() // a drill is a trial restore of the latest backup
-	m.Plan(state.protection(), postponeDrill)
+	m.PlanDrill(state.protection(), postponeDrill)
 
 	all := map[string]entry{}
 	for _, s := range c.Services {

@@ -79,7 +79,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 
 	// A stack that takes over the data of its old name (renamed_from) is not planned in detail. It was checked under the old name, and its node
 	// depends on where the data is.
-	takesOverData := workload.SuccessionIn(ctx, resp.Private).Renames
+	takesOverData := workload.SuccessionIn(ctx, resp.Private).TakesOverData
 
 	var draft *stack.Draft
 	if config.isFullyKnown(ctx) && !forcesNewResource {
@@ -100,7 +100,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		next.setComputedUnknown(project)
 		if !forcesNewResource && !takesOverData && r.Connection.Known() {
 			warnings, diags := r.planWithUnknowns(ctx, req, &next, state, memory)
-			shown, more := r.Notes(req, resp).Filter(ctx, warnings)
+			shown, more := r.NotesFilter(req, resp).Filter(ctx, warnings)
 			resp.Diagnostics.Append(slices.Concat(diags, more, outcome.Warnings(noun, arguments.Input.Name, shown))...)
 		}
 		resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
@@ -156,13 +156,13 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		warnings, diags = r.reviewChange(ctx, change, &next, state)
 	case r.Connection.RepeatsNotes: // the user wants to see all warnings again, even without a change
 		warnings, diags = r.reviewChange(ctx, change, &next, state)
-		diags = workload.Postpone(diags)
+		diags = workload.PostponeErrors(diags)
 	default:
 		warnings = slices.Concat(change.Warnings, change.WarningsWithoutChange())
 	}
 	resp.Diagnostics.Append(diags...)
 
-	shown, diags := r.Notes(req, resp).Filter(ctx, warnings)
+	shown, diags := r.NotesFilter(req, resp).Filter(ctx, warnings)
 	resp.Diagnostics.Append(slices.Concat(diags, outcome.Warnings(noun, draft.Input.Name, shown), r.healthWarnings(ctx, change, memory))...)
 }
 
@@ -208,7 +208,7 @@ func (r *Resource) reviewChange(ctx context.Context, c stack.Change, next, state
 
 	// If only a moved image tag causes the update, report errors as warnings. An error would also block other resources, and a destroy.
 	if c.Unattended {
-		diags = workload.Postpone(diags)
+		diags = workload.PostponeErrors(diags)
 	}
 	return warnings, diags
 }
@@ -333,7 +333,7 @@ func (r *Resource) checkOnServer(ctx context.Context, c stack.Change, next, stat
 		return work.Warnings, diag.Diagnostics{r.diagnoseCheckError(ctx, name, err)}
 	}
 
-	warnings, diags := r.Diagnose(name, append(forecast.Problems, more...))
+	warnings, diags := r.DiagnoseProblems(name, append(forecast.Problems, more...))
 	work.Warnings.Add(warnings...)
 	return work.Warnings, diags
 }

@@ -175,7 +175,7 @@ func (o *stackWorkload) refreshTags(ctx context.Context) diag.Diagnostics {
 		record.RecordDevices(s.Seen)
 		runningDigest, runningFingerprint := first.Tags.Digest, first.Tags.Image
 		if err := record.Refresh(ctx, source, runningDigest, runningFingerprint); err != nil {
-			warnings = append(warnings, o.TagNotChecked(s.Image, source, err))
+			warnings = append(warnings, o.TagCheckWarning(s.Image, source, err))
 		}
 		record.Recall(first, o.state.FollowRetry.ValueString()) // after an import or a restore, only the instance knows which build was rolled back
 		record.Track(ctx, source, policy, now, first)           // updates the list of new builds that wait to reach min_age

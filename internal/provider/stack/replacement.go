@@ -42,7 +42,7 @@ func (r *Resource) checkReplacement(ctx context.Context, creation stack.Change, 
 		return diag.Diagnostics{r.diagnoseCheckError(ctx, name, err)}
 	}
 
-	_, errs := r.Diagnose(name, problems)
+	_, errs := r.DiagnoseProblems(name, problems)
 	return errs
 }
 
@@ -108,6 +108,6 @@ func (p *partialPlanner) checkReplacementArguments(ctx context.Context) diag.Dia
 	if blocker == "" {
 		return nil
 	}
-	_, errs := p.Diagnose(name, []inventory.Problem{workload.RefuseReplacement(blocker)})
+	_, errs := p.DiagnoseProblems(name, []inventory.Problem{workload.RefuseReplacement(blocker)})
 	return errs
 }

@@ -73,5 +73,5 @@ func (r *Resource) ImportState(ctx context.Context, req resource.ImportStateRequ
 
 	argument.Restore(ctx, &resp.State, record.Arguments) // arguments that are missing appear as changes in the next plan
 	resp.Diagnostics.Append(resp.State.SetAttribute(ctx, path.Root("digest"), record.Digest)...)
-	r.Imported(ctx, name, resp)
+	r.RecordImported(ctx, name, resp)
 }

@@ -74,7 +74,7 @@ type model struct {
 // timeouts returns the settings that determine the timeouts of an operation. Filling volumes from existing data and upgrading a database may copy
 // any amount of data.
 func (m *model) timeouts() workload.TimeLimits {
-	return m.Extend(workload.TimeLimits{Timeouts: m.Timeouts, Rollout: m.Rollout, Copies: m.importsData() || m.upgradesDatabase()}, m.RestorePoint)
+	return m.ExtendTimeouts(workload.TimeLimits{Timeouts: m.Timeouts, Rollout: m.Rollout, MayCopyData: m.importsData() || m.upgradesDatabase()}, m.RestorePoint)
 }
 
 // upgradesDatabase reports whether any service sets upgrade_to.

@@ -113,11 +113,11 @@ func (r Runner) deployedConfig(ctx context.Context, observed inventory.App) (pla
 			observed.Name, r.Project, first.Name)
 	case first.Tags.Type == machine.TypeName: // a homelabops_instance
 		res := instance.NewResource().(*instance.Resource)
-		return res.Deployed(ctx, r.Connection, res, observed)
+		return res.DeployedConfig(ctx, r.Connection, res, observed)
 	}
 
 	res := appresource.NewResource(r.Types).(*appresource.Resource)
-	return res.Deployed(ctx, r.Connection, res, observed)
+	return res.DeployedConfig(ctx, r.Connection, res, observed)
 }
 
 // RestartText reports a successful restart.

@@ -54,7 +54,7 @@ func (r *Resource) Open(ctx context.Context, stored Stored) (Workload, diag.Diag
 	if o.takeover.Pending && o.next != nil {
 		o.state.Shared().Image = o.next.Shared().Image // the plan has checked that the configured image is the imported one, perhaps under another name
 	}
-	o.before = r.kind.Kept(ctx, o.state)
+	o.before = r.kind.DraftOfState(ctx, o.state)
 	r.hideSecrets(ctx, o.before, nil)
 	o.seen, more = r.recall(ctx, o.private, o.state, o.before)
 	return o, append(diags, more...)
@@ -101,7 +101,7 @@ func (o *opened) Goal(ctx context.Context, written tfsdk.Config) (operation.Goal
 		d.expectDigest(o.tag, o.next.Shared().ImageDigest.ValueString())
 		d.keepRunningVersion(o.tag, o.next.Shared().ImageDigest.ValueString(), o.seen)
 	}
-	q := o.next.Shared().Request(prior)
+	q := o.next.Shared().BackupGoal(prior)
 	q.App = &d.Want
 	return q, diags
 }
@@ -173,7 +173,7 @@ func (r *Resource) prepare(ctx context.Context, written tfsdk.Config, next Model
 	if diags := written.Get(ctx, config); diags.HasError() {
 		return nil, diags
 	}
-	d := r.kind.Written(ctx, config)
+	d := r.kind.DraftOfConfig(ctx, config)
 	if diags := d.Diagnostics(); diags.HasError() {
 		return nil, diags
 	}

@@ -39,21 +39,21 @@ func (p Protection) backupPolicy() recovery.Policy {
 	return new(argument.Reader).Backup(context.Background(), p.Backup)
 }
 
-// Extend returns l adjusted for backups. An apply that restores or drills a backup may have to download any amount of data, and a refresh may have to wait
+// ExtendTimeouts returns l adjusted for backups. An apply that restores or drills a backup may have to download any amount of data, and a refresh may have to wait
 // while a backup freezes the instances.
-func (p Protection) Extend(l TimeLimits, restorePoint types.String) TimeLimits {
+func (p Protection) ExtendTimeouts(l TimeLimits, restorePoint types.String) TimeLimits {
 	policy := p.backupPolicy()
 	restorePointIsBackup := app.BackupID(restorePoint.ValueString()) != ""
-	l.Copies = l.Copies || policy.Restores() || policy.DrillEvery > 0 || restorePointIsBackup
-	l.Pause = policy.MaxPause
+	l.MayCopyData = l.MayCopyData || policy.Restores() || policy.DrillEvery > 0 || restorePointIsBackup
+	l.BackupPause = policy.MaxPause
 	return l
 }
 
-// Plan plans the attributes sandbox and backup_drill. It schedules a drill by changing backup_drill from "due" to "passed".
+// PlanDrill plans the attributes sandbox and backup_drill. It schedules a drill by changing backup_drill from "due" to "passed".
 //
 // postpone leaves a due drill for a later apply. Callers set it if this apply makes the latest backup outdated or repairs something, because a failed
 // drill would keep Terraform from applying the resources that depend on this resource.
-func (p *Protection) Plan(prior Protection, postpone bool) {
+func (p *Protection) PlanDrill(prior Protection, postpone bool) {
 	p.Sandbox = types.StringNull()
 	var r argument.Reader
 	switch policy := r.Backup(context.Background(), p.Backup); {
@@ -70,8 +70,8 @@ func (p *Protection) Plan(prior Protection, postpone bool) {
 	}
 }
 
-// Request returns the backup and sandbox work for an apply, given the planned attributes p and their prior values.
-func (p Protection) Request(prior Protection) operation.Goal {
+// BackupGoal returns the backup and sandbox work for an apply, given the planned attributes p and their prior values.
+func (p Protection) BackupGoal(prior Protection) operation.Goal {
 	return operation.Goal{SandboxLeft: !prior.Sandbox.IsNull(), Backup: recovery.Intent{
 		Policy: p.backupPolicy(), Before: prior.backupPolicy(), FirstDrill: prior.Drill.IsNull() && !p.Drill.IsNull(),
 		Drills: prior.Drill.ValueString() == recovery.Due && p.Drill.ValueString() == recovery.Passed,

@@ -65,9 +65,9 @@ func (r *Base) Begin(ctx context.Context, operation string, id types.String, t T
 	return ctx, stop, append(diags, r.Connection.CheckProject(r.Noun, id.ValueString())...)
 }
 
-// Refreshes reports whether a refresh can query the server, and adds a warning if it can't. In either case it sets the resource identity, because every
+// BeginRefresh reports whether a refresh can query the server, and adds a warning if it can't. In either case it sets the resource identity, because every
 // read must return the identity, and Terraform before 1.12 doesn't store it.
-func (r *Base) Refreshes(ctx context.Context, id, name types.String, resp *resource.ReadResponse) bool {
+func (r *Base) BeginRefresh(ctx context.Context, id, name types.String, resp *resource.ReadResponse) bool {
 	resp.Diagnostics.Append(identity.Set(ctx, resp.Identity, r.Connection.ProjectOr(id.ValueString()), name)...)
 	if !r.Connection.Known() {
 		resp.Diagnostics.AddWarning(r.Noun+" not refreshed",
@@ -89,15 +89,15 @@ func (r *Base) ImportFailed(ctx context.Context, name string, err error, resp *r
 	resp.Diagnostics.Append(r.Connection.Diagnose(ctx, fmt.Sprintf("import %s %q", r.noun, name), err))
 }
 
-// Imported sets the name, the id and the identity of an imported workload.
-func (r *Base) Imported(ctx context.Context, name string, resp *resource.ImportStateResponse) {
+// RecordImported sets the name, the id and the identity of an imported workload.
+func (r *Base) RecordImported(ctx context.Context, name string, resp *resource.ImportStateResponse) {
 	resp.Diagnostics.Append(resp.State.SetAttribute(ctx, path.Root("name"), types.StringValue(name))...)
 	resp.Diagnostics.Append(resp.State.SetAttribute(ctx, path.Root("id"), types.StringValue(r.Connection.Project+"/"+name))...)
 	resp.Diagnostics.Append(identity.Set(ctx, resp.Identity, r.Connection.Project, types.StringValue(name))...)
 }
 
-// Report converts the warnings and the error of an apply or a destroy into diagnostics. ctx must not be the context from Begin, which may have expired.
-func (r *Base) Report(ctx context.Context, name string, warnings app.Warnings, err error) diag.Diagnostics {
+// DiagnoseResult converts the warnings and the error of an apply or a destroy into diagnostics. ctx must not be the context from Begin, which may have expired.
+func (r *Base) DiagnoseResult(ctx context.Context, name string, warnings app.Warnings, err error) diag.Diagnostics {
 	diags := outcome.Warnings(r.Noun, name, warnings)
 	if err == nil {
 		return diags
@@ -114,9 +114,9 @@ func (r *Base) Report(ctx context.Context, name string, warnings app.Warnings, e
 	return append(diags, outcome.Failure(ctx, r.Connection, subject, err))
 }
 
-// Notes returns the filter that removes the one-time warnings which the user has already seen from a plan. A resource without a prior state gets all of
+// NotesFilter returns the filter that removes the one-time warnings which the user has already seen from a plan. A resource without a prior state gets all of
 // them again, even if it is a replacement and has inherited the private state of its predecessor.
-func (r *Base) Notes(req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) outcome.Notes {
+func (r *Base) NotesFilter(req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) outcome.Notes {
 	// The filter reads the warnings that were shown from Before, and records those of this plan in After.
 	notes := outcome.Notes{After: resp.Private}
 	if showsAllAgain := r.Connection.Known() && r.Connection.RepeatsNotes; !showsAllAgain && !req.State.Raw.IsNull() {
@@ -125,9 +125,9 @@ func (r *Base) Notes(req resource.ModifyPlanRequest, resp *resource.ModifyPlanRe
 	return notes
 }
 
-// Diagnose sorts the problems that the checks of a plan have found on the server into warnings and errors. Missing objects are only warnings, because the
+// DiagnoseProblems sorts the problems that the checks of a plan have found on the server into warnings and errors. Missing objects are only warnings, because the
 // same apply may create them.
-func (r *Base) Diagnose(name string, problems []inventory.Problem) (warnings app.Warnings, errs diag.Diagnostics) {
+func (r *Base) DiagnoseProblems(name string, problems []inventory.Problem) (warnings app.Warnings, errs diag.Diagnostics) {
 	var missing []string
 	for _, p := range problems {
 		warning := app.Warning{Title: p.WarningTitle, Text: outcome.Cause(p.Err), Kind: p.Kind}
@@ -164,17 +164,17 @@ func (r *Base) Diagnose(name string, problems []inventory.Problem) (warnings app
 	return warnings, errs
 }
 
-// TagNotChecked returns the warning that a refresh could not look for a new build of the image called name in its registry. It is not an error, because a
+// TagCheckWarning returns the warning that a refresh could not look for a new build of the image called name in its registry. It is not an error, because a
 // problem with a registry should not make a refresh fail.
-func (r *Base) TagNotChecked(name string, source follow.Source, err error) app.Warning {
+func (r *Base) TagCheckWarning(name string, source follow.Source, err error) app.Warning {
 	return app.Warningf("Tag not checked", "could not look for a new build of %q at %s: %s\n\n"+
 		"The %s keeps its image. If this warning stays, check `image`, the login in `image_remotes`, and the network of this computer.",
 		name, source.Name.Server, outcome.Cause(err), r.noun)
 }
 
-// Applied returns the configuration to apply. It takes the arguments from the plan, because Terraform respects ignore_changes in the plan, but not in the
+// ConfigToApply returns the configuration to apply. It takes the arguments from the plan, because Terraform respects ignore_changes in the plan, but not in the
 // configuration that it sends with an apply. Only write-only arguments and unset computed attributes are taken from config.
-func Applied(config tfsdk.Config, next tfsdk.Plan) tfsdk.Config {
+func ConfigToApply(config tfsdk.Config, next tfsdk.Plan) tfsdk.Config {
 	var written, planned map[string]tftypes.Value
 	if config.Raw.As(&written) != nil || next.Raw.As(&planned) != nil {
 		return config // impossible: both are objects

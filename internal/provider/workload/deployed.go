@@ -13,11 +13,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// Deployed returns the desired state of an App or an instance without using Terraform's state, for tasks such as a restart. It decodes the copy of the
+// DeployedConfig returns the desired state of an App or an instance without using Terraform's state, for tasks such as a restart. It decodes the copy of the
 // arguments that each apply stores on the instances, which lacks secrets and private files.
 //
 // outer is the resource that embeds r and provides the schema. observed is the workload as it was read from the server.
-func (r *Resource) Deployed(ctx context.Context, c *connection.Connection, outer resource.Resource, observed inventory.App) (plan.Request, error) {
+func (r *Resource) DeployedConfig(ctx context.Context, c *connection.Connection, outer resource.Resource, observed inventory.App) (plan.Request, error) {
 	var schemaResponse resource.SchemaResponse
 	outer.Schema(ctx, resource.SchemaRequest{}, &schemaResponse)
 	state := tfsdk.State{Schema: schemaResponse.Schema}
@@ -29,7 +29,7 @@ func (r *Resource) Deployed(ctx context.Context, c *connection.Connection, outer
 	}
 
 	r.Connection = c
-	deployed := r.kind.Kept(ctx, m)
+	deployed := r.kind.DraftOfState(ctx, m)
 	r.hideSecrets(ctx, deployed, nil) // nil: a task has no new configuration
 	return deployed.Want, nil
 }

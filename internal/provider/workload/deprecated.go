@@ -19,8 +19,8 @@ import (
 // This file keeps the provider compatible with early releases. It warns about deprecated names in a configuration, and converts state that was written in
 // format 0, the first version of the stored data (see app.Format).
 
-// Deprecated is the title of the warnings about deprecated names.
-const Deprecated = "Deprecated name"
+// DeprecatedTitle is the title of the warnings about deprecated names.
+const DeprecatedTitle = "Deprecated name"
 
 // deprecatedTexts lists the deprecated variables and paths that exist inside instances, each with the advice to give if a configuration mentions it.
 var deprecatedTexts = []struct{ text, advice string }{
@@ -36,7 +36,7 @@ var deprecatedTexts = []struct{ text, advice string }{
 func warnOfDeprecated(config tfsdk.Config, d *Draft) diag.Diagnostics {
 	var diags diag.Diagnostics
 	warn := func(argument, name, advice string) {
-		diags.AddAttributeWarning(path.Root(argument), Deprecated, fmt.Sprintf("%s is deprecated, but keeps working. %s", name, advice))
+		diags.AddAttributeWarning(path.Root(argument), DeprecatedTitle, fmt.Sprintf("%s is deprecated, but keeps working. %s", name, advice))
 	}
 
 	if d.Renderer != nil { // the App type is known, and with it the parameters that exist

@@ -84,7 +84,7 @@ func (r *Resource) refreshTag(
 	}
 
 	if err := record.Refresh(ctx, source, digest, c.ImageFingerprint.ValueString()); err != nil {
-		diags.Append(outcome.Warnings(r.Noun, d.Want.App.Name, app.Warnings{r.TagNotChecked(d.Want.App.Image, source, err)})...)
+		diags.Append(outcome.Warnings(r.Noun, d.Want.App.Name, app.Warnings{r.TagCheckWarning(d.Want.App.Image, source, err)})...)
 	}
 
 	// A plan that runs the health checks should only report problems, and not that a build is waiting for min_age.

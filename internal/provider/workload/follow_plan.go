@@ -57,7 +57,7 @@ func (p *Planning) decideImage(c *Common) {
 	state := p.State.Shared()
 	switch {
 	case !p.Draft.Want.FollowTag: // image_digest and image_version stay null
-	case build.Digest == "" && (p.Creates() || c.ImageFingerprint.IsUnknown()): // only the apply can resolve the digest
+	case build.Digest == "" && (p.CreatesInstance() || c.ImageFingerprint.IsUnknown()): // only the apply can resolve the digest
 	case build.Digest == state.ImageDigest.ValueString():
 		c.ImageDigest, c.ImageVersion = state.ImageDigest, state.ImageVersion
 	case build.Content == "": // the image could not be read from the registry, so the version stays unknown until the apply
@@ -73,7 +73,7 @@ func (p *Planning) runningBuild() follow.Build {
 	d := p.Draft
 	record := &p.tag.record
 	state := p.State.Shared()
-	if !d.Want.FollowTag || p.New() {
+	if !d.Want.FollowTag || p.IsNew() {
 		return follow.Build{}
 	}
 
@@ -121,7 +121,7 @@ func (p *Planning) tryUpdate(tag follow.Tag) string {
 	d, record := p.Draft, &p.tag.record
 	planWithoutUpdate := *p.Plan
 	p.planRolloutForDigest(tag.Latest.Digest)
-	if !p.Replaces() { // a workload without instances gets its present build first, so that the update has something to roll back to
+	if !p.ReplacesInstance() { // a workload without instances gets its present build first, so that the update has something to roll back to
 		return ""
 	}
 
@@ -177,11 +177,11 @@ func (p *Planning) postponeTagErrors(diags diag.Diagnostics) diag.Diagnostics {
 	if !onlyTagMoved {
 		return diags
 	}
-	return Postpone(diags)
+	return PostponeErrors(diags)
 }
 
-// Postpone turns the errors of a plan into one warning that the apply will fail, so that Terraform can still apply the other resources.
-func Postpone(diags diag.Diagnostics) diag.Diagnostics {
+// PostponeErrors turns the errors of a plan into one warning that the apply will fail, so that Terraform can still apply the other resources.
+func PostponeErrors(diags diag.Diagnostics) diag.Diagnostics {
 	if !diags.HasError() {
 		return diags
 	}

@@ -38,9 +38,9 @@ func (r *Resource) CheckImageRemote(d *Draft) {
 	}
 }
 
-// Spell records in d the other ways to write the name of its image, such as "docker.io/library/nginx" for "nginx", so that a different spelling doesn't
+// AddSpellings records in d the other ways to write the name of its image, such as "docker.io/library/nginx" for "nginx", so that a different spelling doesn't
 // count as a new image. It returns d.
-func (r *Resource) Spell(d *Draft) *Draft {
+func (r *Resource) AddSpellings(d *Draft) *Draft {
 	if r.Connection != nil {
 		d.remotes = r.Connection.Remotes
 		d.Want.Spellings = plan.Spellings(d.Want.App.Image, d.remotes)

@@ -141,14 +141,14 @@ func (r *Lifecycle) apply(
 		return diags
 	}
 
-	goal, more := w.Goal(timeoutCtx, Applied(config, *stored.Plan))
+	goal, more := w.Goal(timeoutCtx, ConfigToApply(config, *stored.Plan))
 	if diags.Append(more...); diags.HasError() {
 		return diags
 	}
 	report := operation.Apply(timeoutCtx, r.Connection.Engine, goal)
 
 	saved, more := w.Record(ctx, report)
-	diags = slices.Concat(diags, more, r.Report(ctx, header.Name.ValueString(), report.Warnings, report.Err))
+	diags = slices.Concat(diags, more, r.DiagnoseResult(ctx, header.Name.ValueString(), report.Warnings, report.Err))
 	if saved != nil {
 		diags.Append(state.Set(ctx, saved)...)
 		if !attributesOf(state.Raw)[onDestroy].IsKnown() {
@@ -176,7 +176,7 @@ func (r *Lifecycle) Read(ctx context.Context, req resource.ReadRequest, resp *re
 		return
 	}
 	header := w.Header()
-	if !r.Refreshes(ctx, header.ID, header.Name, resp) {
+	if !r.BeginRefresh(ctx, header.ID, header.Name, resp) {
 		return
 	}
 
@@ -225,7 +225,7 @@ func (r *Lifecycle) Delete(ctx context.Context, req resource.DeleteRequest, resp
 		return
 	}
 	removal.Successor = r.successor(succession, removal.Owner)
-	if successorExists := succession.Name == removal.Owner && removal.Successor == nil; successorExists {
+	if successorExists := succession.NewName == removal.Owner && removal.Successor == nil; successorExists {
 		// With create_before_destroy, the new resource has the same name and has already taken over these instances.
 		return
 	}
@@ -234,7 +234,7 @@ func (r *Lifecycle) Delete(ctx context.Context, req resource.DeleteRequest, resp
 		return
 	}
 
-	r.Connection.Names.RecordReplaced(r.qualifiedName(cmp.Or(succession.Name, removal.Owner)))
+	r.Connection.Names.RecordReplaced(r.qualifiedName(cmp.Or(succession.NewName, removal.Owner)))
 	warnings, err := operation.Destroy(timeoutCtx, r.Connection.Engine, removal)
-	resp.Diagnostics.Append(r.Report(ctx, header.Name.ValueString(), warnings, err)...)
+	resp.Diagnostics.Append(r.DiagnoseResult(ctx, header.Name.ValueString(), warnings, err)...)
 }

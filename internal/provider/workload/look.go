@@ -35,10 +35,10 @@ func (p *Planning) look(ctx context.Context) diag.Diagnostics {
 			problems[n].Err = fmt.Errorf("%w. To manage the existing instance with this resource, import it", problem.Err)
 		}
 	}
-	warnings, errs := p.Diagnose(name, problems)
+	warnings, errs := p.DiagnoseProblems(name, problems)
 	p.Warnings = append(p.Warnings, warnings...)
 	diags.Append(errs...)
-	if p.New() {
+	if p.IsNew() {
 		diags.Append(outcome.Warnings(p.Noun, p.Plan.App, p.Plan.Warnings())...)
 		if len(p.Plan.Tasks) > 0 && !slices.ContainsFunc(p.Plan.Tasks, func(t plan.Task) bool { return t.Action != plan.Skip }) {
 			diags.Append(outcome.Refusal("%s %q: all of its nodes are offline or evacuated. Bring a node back or choose other nodes.", p.Noun, name))
@@ -53,7 +53,7 @@ func (p *Planning) findProblems(ctx context.Context, name string) ([]inventory.P
 		return nil, err
 	}
 	reader := p.Connection.Reader
-	if p.New() {
+	if p.IsNew() {
 		before := predecessorOf(now)
 		if what := replacementBlocker(p.Draft.Want, before); what != "" {
 			return []inventory.Problem{RefuseReplacement(what)}, nil
@@ -79,7 +79,7 @@ func (p *Planning) findProblems(ctx context.Context, name string) ([]inventory.P
 	if err != nil {
 		return nil, err
 	}
-	q := p.backup.Request(p.State.Shared().Protection)
+	q := p.backup.BackupGoal(p.State.Shared().Protection)
 	q.App = &want
 	more, err := operation.Check(ctx, reader, q, []rollout.Planned{planned})
 	return append(all, more...), err
@@ -110,7 +110,7 @@ func (p *Planning) unreached(ctx context.Context) app.Warnings {
 
 	want.Others.Placed = p.Connection.Claims.PlannedPlacements()
 	notices, _ := p.Connection.Reader.UnreachableWarnings(ctx, rollout.Planned{Want: want, Seen: now, Plan: *p.Plan})
-	warnings, _ := p.Diagnose(want.App.Name, notices)
+	warnings, _ := p.DiagnoseProblems(want.App.Name, notices)
 	return warnings
 }
 
@@ -133,7 +133,7 @@ func (p *Planning) estimate(ctx context.Context) *preflight.Estimate {
 // audit returns the warnings about known weaknesses of the instances. It leaves them out if the plan changes the image, which may be the cure.
 func (p *Planning) audit(ctx context.Context) diag.Diagnostics {
 	want := p.Draft.Want
-	if !p.Connection.Known() || p.Assumed || !want.HasImage(p.Before.Want.App.Image) {
+	if !p.Connection.Known() || p.Assumed || !want.HasImage(p.PriorDraft.Want.App.Image) {
 		return nil
 	}
 	return outcome.Warnings(p.Noun, want.App.Name, p.Connection.Reader.Audit(ctx, p.seen))

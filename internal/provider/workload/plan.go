@@ -25,10 +25,10 @@ import (
 // Planning holds a plan in progress. Planned values depend only on configuration and state; server checks can add only warnings and errors.
 type Planning struct {
 	*Resource
-	Draft  *Draft
-	State  Model      // empty for a new workload
-	Before *Draft     // desired state of the previous apply; nil for a new workload
-	Plan   *plan.Plan // nil if it depends on unknown values
+	Draft      *Draft
+	State      Model      // empty for a new workload
+	PriorDraft *Draft     // desired state of the previous apply; nil for a new workload
+	Plan       *plan.Plan // nil if it depends on unknown values
 	// Assumed is set if Draft has values in place of unknown ones. Such a plan gives only warnings and errors.
 	Assumed bool
 
@@ -41,8 +41,8 @@ type Planning struct {
 	backup   Protection // as planned
 }
 
-// New reports whether the plan creates the workload.
-func (p *Planning) New() bool { return p.Before == nil }
+// IsNew reports whether the plan creates the workload.
+func (p *Planning) IsNew() bool { return p.PriorDraft == nil }
 
 // ModifyPlan implements resource.ResourceWithModifyPlan.
 func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
@@ -61,7 +61,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		resp.Diagnostics.Append(req.State.Get(ctx, state)...)
 		resp.Diagnostics.Append(r.Connection.CheckProject(r.Noun, state.Shared().ID.ValueString())...)
 		defer func() { resp.Diagnostics = outcome.ExplainRemoval(resp.Diagnostics) }()
-		p.Before = r.kind.Kept(ctx, state)
+		p.PriorDraft = r.kind.DraftOfState(ctx, state)
 		takeover, diags := recallTakeover(ctx, req.Private)
 		resp.Diagnostics.Append(diags...)
 		p.takeover = takeover
@@ -74,30 +74,30 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	if renamed {
 		config.Shared().Image = state.Shared().Image // the configuration uses another name for the imported image, which is not a change
 	}
-	p.Draft = r.kind.Written(ctx, config)
+	p.Draft = r.kind.DraftOfConfig(ctx, config)
 	if r.Connection.Known() {
 		p.Draft.Want.Drained = r.Connection.Drained
 	}
 	resp.Diagnostics.Append(r.Connection.UnknownDrained(ctx)...)
-	r.hideSecrets(ctx, p.Before, p.Draft)
-	replaced := !p.New() && p.Draft.replaces(p.Before)
+	r.hideSecrets(ctx, p.PriorDraft, p.Draft)
+	replaced := !p.IsNew() && p.Draft.replaces(p.PriorDraft)
 	switch {
 	case replaced && p.takeover.Pending:
 		resp.Diagnostics.Append(outcome.Refusal("Instance %q was imported and has not been updated since, so its name and type can't be changed yet. "+
 			"Restore the previous name and type, and apply an in-place update, such as a new description. Then try again. "+
-			"Alternatively, remove the instance from state with `terraform state rm`.\n\nNothing was changed.", p.Before.Want.App.Name))
+			"Alternatively, remove the instance from state with `terraform state rm`.\n\nNothing was changed.", p.PriorDraft.Want.App.Name))
 		return
 	case replaced:
 		if r.Connection.Known() {
-			r.Connection.Names.RecordSuccessor(p.Before.Want.App.Name, p.Draft.Want.App.Name)
+			r.Connection.Names.RecordSuccessor(p.PriorDraft.Want.App.Name, p.Draft.Want.App.Name)
 		}
 		// Plan a new workload. Terraform then calls ModifyPlan again, without a prior state.
-		p.State, p.Before = r.kind.NewModel(), nil
-	case !p.New():
-		seen, diags := r.recall(ctx, req.Private, state, p.Before)
+		p.State, p.PriorDraft = r.kind.NewModel(), nil
+	case !p.IsNew():
+		seen, diags := r.recall(ctx, req.Private, state, p.PriorDraft)
 		resp.Diagnostics.Append(diags...)
 		p.seen = seen
-		p.tag.record, diags = loadTagRecord(ctx, req.Private, p.Draft, p.Before)
+		p.tag.record, diags = loadTagRecord(ctx, req.Private, p.Draft, p.PriorDraft)
 		resp.Diagnostics.Append(diags...)
 		p.tag.record.Retry(p.Draft.tags.Retry)
 		p.checkVolumes()
@@ -119,27 +119,27 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	if renamed && !resp.Plan.Raw.Equal(req.State.Raw) {
 		// The resource is being updated anyway, so record the image's new name too.
 		config.Shared().Image, next.Shared().Image = written, written
-		next.Shared().Version = outcome.Text(r.kind.Written(ctx, config).Want.App.Version)
+		next.Shared().Version = outcome.Text(r.kind.DraftOfConfig(ctx, config).Want.App.Version)
 		resp.Diagnostics.Append(resp.Plan.Set(ctx, next)...)
 	}
 	changes := !resp.Plan.Raw.Equal(req.State.Raw)
 	if changes && p.Plan != nil {
-		value := planValue(p.planForDisplay(), p.New(), p.State.Shared().RolloutPlan, argument.EditsOf(req.Config, req.State.Raw))
+		value := planValue(p.planForDisplay(), p.IsNew(), p.State.Shared().RolloutPlan, argument.EditsOf(req.Config, req.State.Raw))
 		resp.Diagnostics.Append(resp.Plan.SetAttribute(ctx, path.Root("rollout_plan"), value)...)
 	}
 	if replaced || resp.Diagnostics.HasError() {
 		return
 	}
-	if p.New() && p.Plan != nil {
+	if p.IsNew() && p.Plan != nil {
 		resp.Diagnostics.Append(RecordImages(ctx, resp.Private, p.Draft.Want.App)...)
 	}
-	if SuccessionIn(ctx, resp.Private).Renames { // it was checked under its old name
+	if SuccessionIn(ctx, resp.Private).TakesOverData { // it was checked under its old name
 		resp.Diagnostics.Append(p.checkRenaming()...)
 		return
 	}
 	resp.Diagnostics.Append(r.kind.Check(p)...)
 	if limits := next.Shared().timeLimits(); changes {
-		resp.Diagnostics.Append(outcome.Warnings(r.Noun, p.Draft.Want.App.Name, limits.Warnings(p.New(), WrittenDeadline(limits.Rollout)))...)
+		resp.Diagnostics.Append(outcome.Warnings(r.Noun, p.Draft.Want.App.Name, limits.Warnings(p.IsNew(), WrittenDeadline(limits.Rollout)))...)
 	}
 	resp.Diagnostics.Append(p.claimPorts(ctx)...)
 	looks := (changes || r.Connection.RepeatsNotes) && r.Connection.Known() && !resp.Diagnostics.HasError()
@@ -148,13 +148,13 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	if looks && p.Plan == nil && !resp.Diagnostics.HasError() {
 		resp.Diagnostics.Append(p.checkWithUnknowns(ctx, req)...)
 	}
-	warnings, diags := r.Notes(req, resp).Filter(ctx, p.Warnings)
+	warnings, diags := r.NotesFilter(req, resp).Filter(ctx, p.Warnings)
 	resp.Diagnostics.Append(append(diags, outcome.Warnings(r.Noun, p.Draft.Want.App.Name, warnings)...)...)
 }
 
 // review returns what there is to say about the plan, and adds to p.Warnings. With looks, it asks the server for problems.
 func (p *Planning) review(ctx context.Context, looks bool) (diags diag.Diagnostics) {
-	if p.Plan != nil && !p.New() {
+	if p.Plan != nil && !p.IsNew() {
 		diags.Append(p.warnOfHeldUpdate()...)
 		p.Warnings.Add(p.tag.decision.Later...)
 		p.warnOfStaleVersion()
@@ -187,7 +187,7 @@ func (p *Planning) checkVolumes() {
 	if !p.Draft.Known("volumes") {
 		return
 	}
-	for _, err := range plan.CheckVolumeChange(p.Before.Want.App, p.Draft.Want.App) {
+	for _, err := range plan.CheckVolumeChange(p.PriorDraft.Want.App, p.Draft.Want.App) {
 		p.Draft.Append(outcome.RefusalAt("volumes", "%s %q: %s Nothing was changed.", p.Noun, p.Draft.Want.App.Name, sentence.End(err.Error())))
 	}
 }
@@ -197,7 +197,7 @@ func (p *Planning) fill(next Model) {
 	d, c := p.Draft, next.Shared()
 	w := &d.Want
 	c.ID = p.State.Shared().ID
-	if p.New() {
+	if p.IsNew() {
 		c.ID = types.StringUnknown()
 		if d.Known("name") && p.Connection.Known() {
 			c.ID = types.StringValue(p.Connection.Project + "/" + w.App.Name)
@@ -217,9 +217,9 @@ func (p *Planning) fill(next Model) {
 	c.RolloutPlan = types.ObjectUnknown(outcome.PlanType.AttrTypes)
 	next.SetReplicas(nil)
 	p.kind.Fill(next, p)
-	w.Prior.New = p.New()
-	if !p.New() {
-		d.follow(p.State, p.Before, p.seen)
+	w.Prior.New = p.IsNew()
+	if !p.IsNew() {
+		d.follow(p.State, p.PriorDraft, p.seen)
 	}
 	if p.rendered = d.Render(); p.rendered == nil {
 		return
@@ -227,15 +227,15 @@ func (p *Planning) fill(next Model) {
 	plan.Recognize(p.seen, p.rendered)
 	p.decideImage(c)
 	next.SetReplicas(replica.Planned(p.State.Replicas(), p.withKnownVersion(), p.place()))
-	if !p.New() {
+	if !p.IsNew() {
 		c.RolloutPlan = p.State.Shared().RolloutPlan
 	}
 }
 
 func (p *Planning) planDrill(next *Common) {
 	prior := p.State.Shared()
-	outdates := p.Replaces() && (p.Plan.RestorePoint != "" || p.Plan.Strategy == plan.MajorUpgrade || !next.Image.Equal(prior.Image))
-	next.Plan(prior.Protection, outdates || (p.Plan != nil && (p.Plan.Has(plan.Start) || p.Plan.Reforms())))
+	outdates := p.ReplacesInstance() && (p.Plan.RestorePoint != "" || p.Plan.Strategy == plan.MajorUpgrade || !next.Image.Equal(prior.Image))
+	next.PlanDrill(prior.Protection, outdates || (p.Plan != nil && (p.Plan.Has(plan.Start) || p.Plan.Reforms())))
 	p.backup = next.Protection
 	if p.Plan == nil && !next.Drill.IsNull() {
 		next.Drill = types.StringUnknown()
@@ -263,7 +263,7 @@ func (p *Planning) decide(seen inventory.App) {
 // Mode returns the server's mode at the last refresh; empty for a new workload.
 func (p *Planning) Mode() fleet.Mode {
 	switch {
-	case p.New():
+	case p.IsNew():
 		return ""
 	case len(p.seen.Nodes) > 0:
 		return fleet.Cluster
@@ -279,7 +279,7 @@ func (p *Planning) place() replica.NodeFacts {
 
 // usableNodes returns the online nodes of the workload's cluster group. It returns none if the plan may change that group.
 func (p *Planning) usableNodes() (nodes []string) {
-	if p.New() || !p.Draft.Known("deployment_mode") || p.Draft.Mode != p.Before.Mode {
+	if p.IsNew() || !p.Draft.Known("deployment_mode") || p.Draft.Mode != p.PriorDraft.Mode {
 		return nil
 	}
 
@@ -304,7 +304,7 @@ func (p *Planning) pinned(digest string) string {
 		}
 	}
 	state := p.State.Shared()
-	if !p.New() && p.Draft.Want.HasImage(state.Image.ValueString()) && (digest == "" || digest == state.ImageDigest.ValueString()) {
+	if !p.IsNew() && p.Draft.Want.HasImage(state.Image.ValueString()) && (digest == "" || digest == state.ImageDigest.ValueString()) {
 		return state.ImageFingerprint.ValueString()
 	}
 	return ""
@@ -315,11 +315,11 @@ func (p *Planning) refusal() string {
 	switch {
 	case p.Plan == nil:
 		return ""
-	case p.takeover.Pending && p.Replaces():
+	case p.takeover.Pending && p.ReplacesInstance():
 		state := p.State.Shared()
 		return fmt.Sprintf("it was imported, and the configuration does not match it: %s. This change would replace the instance and delete its root disk. "+
 			"Change the configuration to match the instance. With an `import` block, `terraform plan -generate-config-out=FILE` writes a matching configuration. To replace the instance anyway, first apply a change that updates it in place, such as a new description.",
-			strings.Join(differences(first(p.Before.Render()), first(p.rendered), state.Image.ValueString(), p.Draft.Want.App.Image), ", "))
+			strings.Join(differences(first(p.PriorDraft.Render()), first(p.rendered), state.Image.ValueString(), p.Draft.Want.App.Image), ", "))
 	case p.Plan.Strategy == plan.Refused:
 		versions := ""
 		if p.Plan.From != p.Plan.To {
@@ -344,8 +344,10 @@ func first(rendered map[string]plan.Rendered) plan.Rendered {
 	return plan.Rendered{}
 }
 
-// Replaces reports whether the plan replaces any instance.
-func (p *Planning) Replaces() bool { return p.Plan != nil && p.Plan.Has(plan.Replace) }
+// ReplacesInstance reports whether the plan replaces any instance.
+func (p *Planning) ReplacesInstance() bool { return p.Plan != nil && p.Plan.Has(plan.Replace) }
 
-// Creates reports whether the plan creates any instance, including replacements.
-func (p *Planning) Creates() bool { return p.Plan != nil && p.Plan.Has(plan.Create, plan.Replace) }
+// CreatesInstance reports whether the plan creates any instance, including replacements.
+func (p *Planning) CreatesInstance() bool {
+	return p.Plan != nil && p.Plan.Has(plan.Create, plan.Replace)
+}

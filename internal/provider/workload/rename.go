@@ -102,9 +102,9 @@ func (r *Lifecycle) Plan(ctx context.Context, req resource.ModifyPlanRequest, re
 // private state for the destroy and the creation.
 func (r *Lifecycle) planRenaming(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse, plan planFunc) {
 	succession := SuccessionIn(ctx, resp.Private)
-	renaming := r.newRenaming(cmp.Or(succession.Former, stringAttribute(req.Config.Raw, renamedFrom)), req.Config.Raw)
+	renaming := r.newRenaming(cmp.Or(succession.FormerName, stringAttribute(req.Config.Raw, renamedFrom)), req.Config.Raw)
 	// The succession has the old name if the plan renames an existing resource, and the new name if the plan creates the resource.
-	isCreated := succession.Former != "" || succession.Name != ""
+	isCreated := succession.FormerName != "" || succession.NewName != ""
 	hasOtherName := renaming.From != "" && renaming.From != renaming.To
 	if !isCreated || !hasOtherName {
 		return
@@ -117,7 +117,7 @@ func (r *Lifecycle) planRenaming(ctx context.Context, req resource.ModifyPlanReq
 	}
 
 	request := renameRequest{
-		destroysOld: succession.Former != "",
+		destroysOld: succession.FormerName != "",
 		startsEmpty: startsEmpty(req.Config.Raw),
 		isConfirmed: stringAttribute(req.Config.Raw, renamedFrom) == renaming.From,
 	}
@@ -137,7 +137,7 @@ func (r *Lifecycle) planRenaming(ctx context.Context, req resource.ModifyPlanReq
 	if oldNameHasInstances := len(state.OldInstances) > 0; oldNameHasInstances {
 		resp.Diagnostics.Append(checkUnderOldName(ctx, renaming.From, req, *resp, plan)...)
 	}
-	succession.Renames = true
+	succession.TakesOverData = true
 	resp.Diagnostics.Append(succession.Save(ctx, resp.Private)...)
 }
 
@@ -240,7 +240,7 @@ func (r *Lifecycle) takeOverData(ctx context.Context, planned tftypes.Value) (af
 		afterFailure.AddWarning("Data is renamed", fmt.Sprintf("%s %q has the data of %q now. To undo that, set name = %[3]q and renamed_from = %[2]q.",
 			r.Noun, renaming.To, renaming.From))
 	}
-	return afterFailure, r.Report(ctx, renaming.To, nil, err)
+	return afterFailure, r.DiagnoseResult(ctx, renaming.To, nil, err)
 }
 
 // withRenameWarning adds the warning from takeOverData to the diagnostics of a failed creation. It also corrects the errors that claim that nothing was
@@ -263,17 +263,17 @@ func withRenameWarning(failed, renamed diag.Diagnostics) (all diag.Diagnostics) 
 // prior state, so no plan has seen both names.
 func (r *Lifecycle) checkUnplannedName(ctx context.Context, s Succession, state tftypes.Value) (diags diag.Diagnostics) {
 	renaming := r.newRenaming(stringAttribute(state, "name"), state)
-	renaming.To = s.Name
-	isRenamed := s.Name != "" && s.Name != renaming.From
-	planSawBothNames := s.Former != ""
+	renaming.To = s.NewName
+	isRenamed := s.NewName != "" && s.NewName != renaming.From
+	planSawBothNames := s.FormerName != ""
 	if !isRenamed || planSawBothNames || s.StartsEmpty {
 		return nil
 	}
 
 	found, err := r.Connection.Engine.ReadRenaming(ctx, renaming)
 	const destroysOld = true
-	if why := whyNotRenamed(renaming, found, destroysOld, s.Renames); err == nil && why != "" {
-		diags.Append(outcome.Refusal("%s %q: %s\n\nNothing was changed.", r.Noun, s.Name, why))
+	if why := whyNotRenamed(renaming, found, destroysOld, s.TakesOverData); err == nil && why != "" {
+		diags.Append(outcome.Refusal("%s %q: %s\n\nNothing was changed.", r.Noun, s.NewName, why))
 	}
 	return diags
 }

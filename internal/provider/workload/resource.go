@@ -27,10 +27,10 @@ type Kind interface {
 
 	// NewModel returns an empty model.
 	NewModel() Model
-	// Written returns the desired state that a configuration describes, including write-only arguments.
-	Written(ctx context.Context, config Model) *Draft
-	// Kept rebuilds what the previous apply asked for, using the arguments in Terraform's state.
-	Kept(ctx context.Context, state Model) *Draft
+	// DraftOfConfig returns the desired state that a configuration describes, including write-only arguments.
+	DraftOfConfig(ctx context.Context, config Model) *Draft
+	// DraftOfState rebuilds what the previous apply asked for, using the arguments in Terraform's state.
+	DraftOfState(ctx context.Context, state Model) *Draft
 
 	// Fill plans the resource-specific computed attributes.
 	Fill(next Model, p *Planning)
@@ -50,7 +50,7 @@ type Kind interface {
 func (r *Resource) ValidateConfig(ctx context.Context, req resource.ValidateConfigRequest, resp *resource.ValidateConfigResponse) {
 	config := r.kind.NewModel()
 	if resp.Diagnostics.Append(req.Config.Get(ctx, config)...); !resp.Diagnostics.HasError() {
-		d := r.kind.Written(ctx, config)
+		d := r.kind.DraftOfConfig(ctx, config)
 		resp.Diagnostics.Append(d.Diagnostics()...)
 		resp.Diagnostics.Append(warnOfDeprecated(req.Config, d)...)
 		resp.Diagnostics.Append(warnOfIneffectiveRetry(config.Shared())...)

@@ -25,9 +25,9 @@ func (p *Planning) warnOfIneffectiveRestorePoint() (diags diag.Diagnostics) {
 		return nil
 	}
 
-	// p.Before holds the value in the state, and want.Prior the value that the apply compares with. They differ only after an import, when want.Prior gets
+	// p.PriorDraft holds the value in the state, and want.Prior the value that the apply compares with. They differ only after an import, when want.Prior gets
 	// the configured value so that no data is restored.
-	isIgnored := p.New() || (want.RestorePoint != p.Before.Want.RestorePoint && want.RestorePoint == want.Prior.RestorePoint)
+	isIgnored := p.IsNew() || (want.RestorePoint != p.PriorDraft.Want.RestorePoint && want.RestorePoint == want.Prior.RestorePoint)
 	if !isIgnored {
 		return nil
 	}

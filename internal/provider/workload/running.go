@@ -260,5 +260,5 @@ func (r *Lifecycle) stopWorkload(ctx context.Context, planned tfsdk.Plan, applie
 
 	arguments := argument.PackWhole(tfsdk.Config(applied))
 	diags.Append(outcome.Save(ctx, private, appliedKey, storedApplied{app.Format, arguments})...)
-	return append(diags, r.Report(ctx, header.Name.ValueString(), warnings, err)...)
+	return append(diags, r.DiagnoseResult(ctx, header.Name.ValueString(), warnings, err)...)
 }

@@ -28,15 +28,15 @@ const successionKey = "succession"
 
 // Succession is the record that the plans of a replacement leave in private state. It is zero for a destroy that is not part of a replacement.
 type Succession struct {
-	Format int    `json:"format"`
-	Former string `json:"former,omitempty"` // the old name of the resource, if the name changes
+	Format     int    `json:"format"`
+	FormerName string `json:"former,omitempty"` // the old name of the resource, if the name changes
 
 	// The remaining fields are set in step 2.
-	Name        string         `json:"name,omitempty"`         // the name of the successor
-	Renames     bool           `json:"renames,omitempty"`      // the successor takes over the data of its old name
-	StartsEmpty bool           `json:"starts_empty,omitempty"` // the successor has renamed_from = ""
-	Images      []image.Wanted `json:"images,omitempty"`       // the images that the successor needs
-	Repository  string         `json:"repository,omitempty"`   // the successor's repository; only for homelabops_backup
+	NewName       string         `json:"name,omitempty"`         // the name of the successor
+	TakesOverData bool           `json:"renames,omitempty"`      // the successor takes over the data of its old name
+	StartsEmpty   bool           `json:"starts_empty,omitempty"` // the successor has renamed_from = ""
+	Images        []image.Wanted `json:"images,omitempty"`       // the images that the successor needs
+	Repository    string         `json:"repository,omitempty"`   // the successor's repository; only for homelabops_backup
 }
 
 // SuccessionIn returns the Succession in a private state, or the zero value if there is none.
@@ -51,10 +51,10 @@ func (s Succession) Save(ctx context.Context, private outcome.PrivateSetter) dia
 	return outcome.Save(ctx, private, successionKey, s)
 }
 
-// TakesOver reports whether the successor has the same name and repository as the resource in state. The destroy of a backup, a monitor or a network then
+// KeepsNameAndRepo reports whether the successor has the same name and repository as the resource in state. The destroy of a backup, a monitor or a network then
 // leaves the resource's agent containers in place, because the successor replaces them itself and can roll that back.
-func (s Succession) TakesOver(state tftypes.Value) bool {
-	return s.Name == stringAttribute(state, "name") && s.Repository == stringAttribute(state, "repository")
+func (s Succession) KeepsNameAndRepo(state tftypes.Value) bool {
+	return s.NewName == stringAttribute(state, "name") && s.Repository == stringAttribute(state, "repository")
 }
 
 // recordSuccession saves the Succession in step 1 or 2. It returns true if the plan is for a destroy whose successor this apply has already created, as
@@ -64,14 +64,14 @@ func (r *Base) recordSuccession(ctx context.Context, req resource.ModifyPlanRequ
 	switch c := nameChangeOf(req); {
 	case c.isNew:
 		s = Succession{
-			Former: SuccessionIn(ctx, req.Private).Former, Name: c.newName,
+			FormerName: SuccessionIn(ctx, req.Private).FormerName, NewName: c.newName,
 			Repository: stringAttribute(req.Plan.Raw, "repository"), StartsEmpty: startsEmpty(req.Config.Raw),
 		}
 	case c.isDeleted && r.Connection.Known() && r.WasCreated(c.oldName):
-		s = Succession{Name: c.oldName, Repository: stringAttribute(req.State.Raw, "repository")}
+		s = Succession{NewName: c.oldName, Repository: stringAttribute(req.State.Raw, "repository")}
 		hasSuccessor = true
 	case c.isRenamed():
-		s = Succession{Former: c.oldName}
+		s = Succession{FormerName: c.oldName}
 	default: // not a replacement: clear the record that an earlier, failed replacement may have left
 		resp.Diagnostics.Append(resp.Private.SetKey(ctx, successionKey, nil)...)
 		return false
@@ -96,10 +96,10 @@ func RecordImages(ctx context.Context, private Private, apps ...renderer.App) di
 // successor describes the creation that follows the destroy of the named workload. It returns nil if no creation follows, or if the creation has already
 // happened.
 func (r *Base) successor(s Succession, name string) *operation.Successor {
-	if s.Name == "" || r.WasCreated(s.Name) {
+	if s.NewName == "" || r.WasCreated(s.NewName) {
 		return nil
 	}
-	return &operation.Successor{Name: s.Name, GetsData: s.Renames || s.Name == name, Images: s.Images}
+	return &operation.Successor{Name: s.NewName, GetsData: s.TakesOverData || s.NewName == name, Images: s.Images}
 }
 
 // RefuseReplacement returns the error for a plan that would recreate an existing workload although the change requires an update. action completes the

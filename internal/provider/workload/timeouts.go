@@ -14,10 +14,10 @@ import (
 
 // TimeLimits holds everything that determines the timeouts of a resource's operations.
 type TimeLimits struct {
-	Timeouts timeouts.Value // the argument "timeouts"
-	Rollout  types.Object   // the argument "rollout"
-	Copies   bool           // the apply may copy any amount of data, for example from a backup
-	Pause    time.Duration  // how long a backup may freeze the instances, for which a refresh may have to wait
+	Timeouts    timeouts.Value // the argument "timeouts"
+	Rollout     types.Object   // the argument "rollout"
+	MayCopyData bool           // the apply may copy any amount of data, for example from a backup
+	BackupPause time.Duration  // how long a backup may freeze the instances, for which a refresh may have to wait
 }
 
 // WrittenDeadline returns rollout.healthy_deadline, the time that a new instance gets to become healthy, or 0 if the user hasn't set it.
@@ -48,7 +48,7 @@ func (l TimeLimits) timeoutFor(operation string) (time.Duration, diag.Diagnostic
 	if rehearses(l.Rollout) {
 		minDefault *= 2
 	}
-	if l.Copies {
+	if l.MayCopyData {
 		minDefault = 7 * 24 * time.Hour
 	}
 
@@ -60,7 +60,7 @@ func (l TimeLimits) timeoutFor(operation string) (time.Duration, diag.Diagnostic
 	case "delete":
 		return l.Timeouts.Delete(ctx, 10*time.Minute)
 	}
-	return l.Timeouts.Read(ctx, 2*time.Minute+l.Pause) // listing instances takes up to 30 seconds if a node has just stopped responding
+	return l.Timeouts.Read(ctx, 2*time.Minute+l.BackupPause) // listing instances takes up to 30 seconds if a node has just stopped responding
 }
 
 // Warnings returns a warning if the apply would time out before deadline, the time that an instance gets to become healthy. creates selects the timeout
@@ -79,5 +79,5 @@ func (l TimeLimits) Warnings(creates bool, deadline time.Duration) app.Warnings 
 }
 
 func (c *Common) timeLimits() TimeLimits {
-	return c.Extend(TimeLimits{Timeouts: c.Timeouts, Rollout: c.Rollout}, c.RestorePoint)
+	return c.ExtendTimeouts(TimeLimits{Timeouts: c.Timeouts, Rollout: c.Rollout}, c.RestorePoint)
 }

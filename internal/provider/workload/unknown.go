@@ -55,10 +55,10 @@ func (p *Planning) checkWithUnknowns(ctx context.Context, req resource.ModifyPla
 	}
 
 	// Tell the user which checks have to wait for the apply.
-	if fullyChecked := p.New() && isConclusive; !fullyChecked {
+	if fullyChecked := p.IsNew() && isConclusive; !fullyChecked {
 		point := p.Draft.Want.RestorePoint
-		restores := !p.New() && (unknown.Has("restore_point") || (point != "" && point != p.Before.Want.RestorePoint))
-		gap := outcome.Gap{Values: unknown.Names(), Checked: trial != nil, Exists: !p.New(), Restores: restores}
+		restores := !p.IsNew() && (unknown.Has("restore_point") || (point != "" && point != p.PriorDraft.Want.RestorePoint))
+		gap := outcome.Gap{Values: unknown.Names(), Checked: trial != nil, Exists: !p.IsNew(), Restores: restores}
 		p.Warnings = append(p.Warnings, gap.Warning())
 	}
 	return outcome.ErrorsAsWarning(diags)
@@ -88,8 +88,8 @@ func (p *Planning) trialPlan(ctx context.Context, config tfsdk.Config, variables
 		return nil, nil
 	}
 
-	trial := &Planning{Resource: p.Resource, State: p.State, Before: p.Before, Assumed: true, seen: p.seen, takeover: p.takeover, tag: p.tag}
-	trial.Draft = p.kind.Written(ctx, assumed)
+	trial := &Planning{Resource: p.Resource, State: p.State, PriorDraft: p.PriorDraft, Assumed: true, seen: p.seen, takeover: p.takeover, tag: p.tag}
+	trial.Draft = p.kind.DraftOfConfig(ctx, assumed)
 	if len(variables) > 0 {
 		environment := map[string]string{}
 		maps.Copy(environment, trial.Draft.Want.App.Environment)

@@ -61,7 +61,7 @@ func (p *Planning) warnOfStaleVersion() {
 		parsed, _ := version.ParseImage(image) // an invalid name has no version
 		return parsed.VersionFor(p.Plan.Versions)
 	}
-	previous, current := p.Before.Want.App, p.Draft.Want.App
+	previous, current := p.PriorDraft.Want.App, p.Draft.Want.App
 	from, to := inTag(previous.Image), inTag(current.Image)
 	if from == "" || to == "" || from == to || current.Version != from {
 		return
