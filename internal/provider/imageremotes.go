@@ -65,7 +65,7 @@ func imageRemotes(ctx context.Context, configured types.Map, readCertificate fun
 			diags.AddAttributeError(at.AtName("certificate"), "Invalid image remote", `certificate requires protocol = "incus" or "oci". `+
 				`For "simplestreams", remove this argument and add the certificate to the trusted certificates of the Incus server's operating system.`)
 		}
-		if argument.Written(one.Username) && remote.Protocol != "oci" && !one.Protocol.IsUnknown() {
+		if argument.IsSet(one.Username) && remote.Protocol != "oci" && !one.Protocol.IsUnknown() {
 			diags.AddAttributeError(at.AtName("username"), "Invalid image remote", fmt.Sprintf("username and password require protocol = \"oci\", but protocol is %q. Set protocol, or remove username and password.", remote.Protocol))
 		}
 		remote.Certificate, remote.Username, remote.Password = certificate, one.Username.ValueString(), one.Password.ValueString()

@@ -88,7 +88,7 @@ func newSettings(m model) (settings, diag.Diagnostics) {
 	}
 	// The configuration takes precedence over the environment.
 	switch {
-	case argument.Written(m.Remote, m.Address):
+	case argument.IsSet(m.Remote, m.Address):
 		diags.AddAttributeError(path.Root("remote"), "Conflicting settings", "Set either address or remote, not both. A remote gets its address from the configuration of the Incus CLI.")
 	case !m.Remote.IsNull():
 		s.Address = ""

@@ -85,7 +85,7 @@ func (c *Common) ReadApp(r *argument.Reader) (a renderer.App) {
 // ReadURL returns the value of the argument name, a URL that the agent sends reports to. If the URL is invalid, it adds an error with the given title
 // to r.
 func ReadURL(r *argument.Reader, title, name string, value types.String) string {
-	if problem := argument.URLProblem(value.ValueString()); argument.Written(value) && problem != "" {
+	if problem := argument.URLProblem(value.ValueString()); argument.IsSet(value) && problem != "" {
 		r.Refuse(path.Root(name), title, "%s %s", name, problem)
 	}
 	return value.ValueString()

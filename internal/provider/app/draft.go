@@ -73,7 +73,7 @@ func (d *draft) readReplicas(m *model) {
 	w := &d.Want
 	text := d.Text("replicas", m.Count)
 	if m.Nodes.IsUnknown() {
-		d.NotKnown("nodes")
+		d.MarkUnknown("nodes")
 	}
 	w.Nodes = d.Elements("nodes", m.Nodes.Elements())
 	slices.Sort(w.Nodes)
@@ -88,7 +88,7 @@ func (d *draft) readReplicas(m *model) {
 	w.Replicas = replicas
 	w.App.Replicas = replicas.Count
 	switch {
-	case !replicas.PerNode && argument.Written(m.Nodes):
+	case !replicas.PerNode && argument.IsSet(m.Nodes):
 		d.Refuse(path.Root("nodes"), "Unexpected nodes", "nodes requires replicas = %q. Remove nodes, or use cluster_group to place replicas.", domain.PerNode)
 	case replicas.PerNode && m.Nodes.IsNull():
 		d.Refuse(path.Root("nodes"), "Missing nodes", "replicas = %q requires nodes. For all nodes, use nodes = data.homelabops_nodes.<name>.names.", domain.PerNode)

@@ -17,7 +17,7 @@ import (
 func (d *draft) readEndpoint(ctx context.Context, m *model) {
 	at := path.Root("endpoint")
 	var block endpointModel
-	if !d.Given("endpoint", m.Endpoint) || !d.Fields(ctx, at, m.Endpoint, &block) {
+	if !d.IsObjectSet("endpoint", m.Endpoint) || !d.DecodeFields(ctx, at, m.Endpoint, &block) {
 		return
 	}
 	endpoint := &app.Endpoint{ListenAddress: d.Text("endpoint", block.ListenAddress)}
@@ -27,7 +27,7 @@ func (d *draft) readEndpoint(ctx context.Context, m *model) {
 		d.checkListen(at.AtName("listen_address"), endpoint.ListenAddress)
 	}
 	if block.Ports.IsUnknown() {
-		d.NotKnown("endpoint")
+		d.MarkUnknown("endpoint")
 	}
 	seen := map[string]int{}
 	for n, element := range block.Ports.Elements() {
@@ -38,7 +38,7 @@ func (d *draft) readEndpoint(ctx context.Context, m *model) {
 			continue
 		}
 		var one portModel
-		if !d.Given("endpoint", object) || !d.Fields(ctx, here, object, &one) {
+		if !d.IsObjectSet("endpoint", object) || !d.DecodeFields(ctx, here, object, &one) {
 			continue
 		}
 		port := app.Port{Protocol: d.Text("endpoint", one.Protocol), Listen: d.Number("endpoint", one.Listen), Target: d.Number("endpoint", one.Target)}
@@ -68,11 +68,11 @@ func (d *draft) readFloating(ctx context.Context, endpoint endpointModel) {
 		d.Want.Endpoint = d.Endpoint
 		return
 	}
-	if !d.Given("vrrp", endpoint.VRRP) || !d.Fields(ctx, at, endpoint.VRRP, &block) {
+	if !d.IsObjectSet("vrrp", endpoint.VRRP) || !d.DecodeFields(ctx, at, endpoint.VRRP, &block) {
 		return
 	}
 	if !d.Known("endpoint") {
-		d.NotKnown("vrrp")
+		d.MarkUnknown("vrrp")
 	}
 	length := d.Number("vrrp", block.PrefixLength)
 	f := &renderer.Floating{Router: d.Number("vrrp", block.Router), Interface: cmp.Or(d.Text("vrrp", block.Interface), "eth0")}

@@ -55,7 +55,7 @@ func (d *draft) readOverrides(m *model, found renderer.Renderer, given map[strin
 	d.overrides = name
 	value := native(written)
 	if !renderer.Known(value) {
-		d.NotKnown("overrides")
+		d.MarkUnknown("overrides")
 	}
 	if unset(value) {
 		return

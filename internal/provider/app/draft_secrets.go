@@ -16,7 +16,7 @@ import (
 
 func (d *draft) readSecrets(m *model) {
 	if m.SecretsVersion.IsUnknown() {
-		d.NotKnown("secrets_wo_version")
+		d.MarkUnknown("secrets_wo_version")
 	}
 	if version := m.SecretsVersion; !version.IsNull() && !version.IsUnknown() {
 		d.Want.App.SecretsVersion = strconv.FormatInt(version.ValueInt64(), 10)

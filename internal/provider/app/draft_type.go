@@ -29,14 +29,14 @@ func (r *Resource) readType(d *draft, m *model) {
 	switch value := native(m.Params).(type) {
 	case nil:
 	case renderer.Unknown:
-		d.NotKnown("params")
+		d.MarkUnknown("params")
 		for _, p := range found.Type().Params {
 			given[p.Name] = value
 		}
 	case map[string]any:
 		given = value
 		if !renderer.Known(given) {
-			d.NotKnown("params")
+			d.MarkUnknown("params")
 		}
 	default:
 		d.Refuse(path.Root("params"), "Wrong type", "params must be an object, such as { port = 8080 }.")

@@ -47,7 +47,7 @@ func upstreamsAttribute() schema.Attribute {
 
 func (d *draft) readUpstreams(ctx context.Context, m *model) {
 	if m.Upstreams.IsUnknown() {
-		d.NotKnown("upstreams")
+		d.MarkUnknown("upstreams")
 	}
 	elements := m.Upstreams.Elements()
 	if len(elements) == 0 {
@@ -63,7 +63,7 @@ func (d *draft) readUpstreams(ctx context.Context, m *model) {
 			continue
 		}
 		var one upstreamModel
-		if !d.Given("upstreams", object) || !d.Fields(ctx, at, object, &one) {
+		if !d.IsObjectSet("upstreams", object) || !d.DecodeFields(ctx, at, object, &one) {
 			continue
 		}
 		other := d.Text("upstreams", one.App)
@@ -75,7 +75,7 @@ func (d *draft) readUpstreams(ctx context.Context, m *model) {
 			continue
 		}
 		d.Want.App.Upstreams[name] = renderer.Upstream{App: other}
-		if argument.Written(one.Restore) {
+		if argument.IsSet(one.Restore) {
 			d.Want.App.Restore[other] = d.Want.App.Restore[other] || restore // several upstreams may name one App
 		}
 	}

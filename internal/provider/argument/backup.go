@@ -98,7 +98,7 @@ func SandboxAttribute() schema.Attribute {
 func (r *Reader) Backup(ctx context.Context, object types.Object) (p recovery.Policy) {
 	var m backupModel
 	at := path.Root("backup")
-	if !r.Given("backup", object) || !r.Fields(ctx, at, object, &m) {
+	if !r.IsObjectSet("backup", object) || !r.DecodeFields(ctx, at, object, &m) {
 		return p
 	}
 
@@ -108,15 +108,15 @@ func (r *Reader) Backup(ctx context.Context, object types.Object) (p recovery.Po
 	if project, name, hasProject := strings.Cut(p.To, "/"); hasProject { // an id is "<project>/<name>"
 		p.Project, p.To = project, name
 	}
-	if Written(m.To) && app.CheckName(p.To) != nil {
+	if IsSet(m.To) && app.CheckName(p.To) != nil {
 		r.Refuse(at.AtName("to"), "Invalid backup", "%s is not the id of a homelabops_backup.", m.To)
 	}
-	if Written(m.From) && (app.CheckName(p.From) != nil || m.Restore.IsNull()) {
+	if IsSet(m.From) && (app.CheckName(p.From) != nil || m.Restore.IsNull()) {
 		r.Refuse(at.AtName("from"), "Invalid backup", "from needs the name of a stack, an App or an instance, and the argument restore.")
 	}
 
 	p.MaxPause, p.DrillEvery = r.Duration("backup", m.MaxPause, 0), ParseInterval(r.Text("backup", m.DrillEvery))
-	if Written(m.DrillEvery) && p.DrillEvery <= 0 {
+	if IsSet(m.DrillEvery) && p.DrillEvery <= 0 {
 		r.Refuse(at.AtName("drill_every"), "Invalid backup", `%s is not an interval such as "30d" or "12h".`, m.DrillEvery)
 	}
 

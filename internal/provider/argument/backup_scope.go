@@ -54,7 +54,7 @@ func (r *Reader) rejectBackupField(name, format string, args ...any) {
 // backupList reads the list field of "backup" with the given name. It skips unknown entries, and rejects empty and multi-line entries.
 func (r *Reader) backupList(name string, list types.List) (entries []string) {
 	if list.IsUnknown() {
-		r.NotKnown("backup")
+		r.MarkUnknown("backup")
 	}
 	for _, element := range list.Elements() {
 		value, _ := element.(types.String)

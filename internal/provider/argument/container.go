@@ -19,13 +19,13 @@ import (
 // eachText calls visit for each known element of a list of strings. A null element is a validation error.
 func (r *Reader) eachText(argument string, l types.List, visit func(at path.Path, text string)) {
 	if l.IsUnknown() {
-		r.NotKnown(argument)
+		r.MarkUnknown(argument)
 	}
 	for n, element := range l.Elements() {
 		at := path.Root(argument).AtListIndex(n)
 		switch text, _ := element.(types.String); {
 		case text.IsUnknown():
-			r.NotKnown(argument)
+			r.MarkUnknown(argument)
 		case text.IsNull():
 			r.Refuse(at, "Null value", "Element %d of %s is null. Set a value or remove it.", n+1, argument)
 		default:
@@ -41,7 +41,7 @@ func (r *Reader) Words(argument string, l types.List) []string {
 		switch text, _ := element.(types.String); {
 		case strings.ContainsRune(text.ValueString(), 0):
 			r.Refuse(at, "Invalid command", "Element %d of %s contains a NUL character, which no program can receive.", n+1, argument)
-		case argument == "command" && n == 0 && Written(text) && text.ValueString() == "":
+		case argument == "command" && n == 0 && IsSet(text) && text.ValueString() == "":
 			r.Refuse(at, "Invalid command", "The first element of command is empty. Set it to the program.")
 		case argument == "args" && text.IsNull(): // command has always accepted null
 			r.Refuse(at, "Null value", "Element %d of args is null. Set a value or remove it.", n+1)
@@ -122,7 +122,7 @@ func (r *Reader) Tmpfs(l types.List, shm types.String, a renderer.App) []rendere
 		mountedBy[t.Path], all = description, append(all, t)
 	}
 
-	if text := r.Text("shm_size", shm); Written(shm) {
+	if text := r.Text("shm_size", shm); IsSet(shm) {
 		add(path.Root("shm_size"), renderer.Tmpfs{Path: renderer.SharedMemoryPath, Size: r.readMemorySize(path.Root("shm_size"), text)}, "shm_size")
 	}
 	r.eachText("tmpfs", l, func(at path.Path, text string) { add(at, r.parseTmpfs(at, text), "Another entry of tmpfs") })

@@ -27,7 +27,7 @@ var deviceName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 // Devices reads the "devices" argument. The taken map lists reserved device names, each with the argument that creates the device.
 func (r *Reader) Devices(m types.Map, volumes []renderer.Volume, taken map[string]string) map[string]map[string]string {
 	if m.IsUnknown() {
-		r.NotKnown("devices")
+		r.MarkUnknown("devices")
 	}
 	elements := m.Elements()
 	if len(elements) == 0 {

@@ -12,8 +12,8 @@ import (
 
 // Edits lists the arguments in which a configuration differs from the state, such as "image" or "environment.TZ". It holds only names, never values.
 type Edits struct {
-	Names   []string
-	Unknown bool // some values are known only during the apply, so Names may be incomplete
+	Names        []string
+	IsIncomplete bool // some values are known only during the apply, so Names may be incomplete
 }
 
 // EditsOf compares a configuration with the prior state. A new resource, whose state is null, has no edits.
@@ -28,7 +28,7 @@ func EditsOf(config tfsdk.Config, state tftypes.Value) (e Edits) {
 		switch value := written[name]; {
 		case a.IsWriteOnly(), a.IsComputed() && value.IsNull(): // not stored in the state, or not set by the user
 		case !value.IsFullyKnown():
-			e.Unknown = true
+			e.IsIncomplete = true
 		case differ(prior[name], value):
 			e.Names = append(e.Names, editedParts(name, prior[name], value)...)
 		}

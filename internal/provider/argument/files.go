@@ -49,7 +49,7 @@ func FilesAttribute(limitations ...string) schema.Attribute {
 // Files reads the argument "files".
 func (r *Reader) Files(ctx context.Context, m types.Map) []renderer.File {
 	if m.IsUnknown() {
-		r.NotKnown("files")
+		r.MarkUnknown("files")
 	}
 	var all []renderer.File
 	elements := m.Elements()
@@ -60,17 +60,17 @@ func (r *Reader) Files(ctx context.Context, m types.Map) []renderer.File {
 			continue
 		}
 		if object.IsUnknown() {
-			r.NotKnown("files")
+			r.MarkUnknown("files")
 			continue
 		}
 		var one File
-		if r.Fields(ctx, path.Root("files").AtMapKey(name), object, &one) {
+		if r.DecodeFields(ctx, path.Root("files").AtMapKey(name), object, &one) {
 			mode, err := strconv.ParseInt(r.Text("files", one.Mode), 8, 32)
 			if err != nil {
 				mode = 0 // not set, or reported by the validator
 			}
 			if one.Content.IsUnknown() || one.Base64.IsUnknown() {
-				r.NotKnown("files")
+				r.MarkUnknown("files")
 			}
 			content, err := FileContent(one.Content, one.Base64)
 			if err != nil {

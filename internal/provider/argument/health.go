@@ -104,7 +104,7 @@ func (r *Reader) Health(ctx context.Context, object types.Object) (*renderer.Hea
 	checks := plan.HealthChecks{Interval: defaultInterval, Timeout: defaultTimeout}
 	at := path.Root("health")
 	var block healthModel
-	if !r.Given("health", object) || !r.Fields(ctx, at, object, &block) {
+	if !r.IsObjectSet("health", object) || !r.DecodeFields(ctx, at, object, &block) {
 		return nil, checks
 	}
 	checks.Interval = r.Duration("health", block.Interval, defaultInterval)
@@ -114,10 +114,10 @@ func (r *Reader) Health(ctx context.Context, object types.Object) (*renderer.Hea
 	}
 	health := &renderer.Health{}
 	var http httpModel
-	if r.Given("health", block.HTTP) && r.Fields(ctx, at.AtName("http"), block.HTTP, &http) {
+	if r.IsObjectSet("health", block.HTTP) && r.DecodeFields(ctx, at.AtName("http"), block.HTTP, &http) {
 		health.HTTP = &renderer.HTTPProbe{Port: r.Number("health", http.Port), Path: r.Text("health", http.Path), Host: r.Text("health", http.Host)}
 		if http.Status.IsUnknown() {
-			r.NotKnown("health")
+			r.MarkUnknown("health")
 		}
 		for _, status := range http.Status.Elements() {
 			if n, ok := status.(types.Int64); ok {
@@ -126,11 +126,11 @@ func (r *Reader) Health(ctx context.Context, object types.Object) (*renderer.Hea
 		}
 	}
 	var tcp tcpModel
-	if r.Given("health", block.TCP) && r.Fields(ctx, at.AtName("tcp"), block.TCP, &tcp) {
+	if r.IsObjectSet("health", block.TCP) && r.DecodeFields(ctx, at.AtName("tcp"), block.TCP, &tcp) {
 		health.TCP = &renderer.TCPProbe{Port: r.Number("health", tcp.Port)}
 	}
 	var exec execModel
-	if r.Given("health", block.Exec) && r.Fields(ctx, at.AtName("exec"), block.Exec, &exec) {
+	if r.IsObjectSet("health", block.Exec) && r.DecodeFields(ctx, at.AtName("exec"), block.Exec, &exec) {
 		health.Exec = &renderer.ExecProbe{Command: r.List("health", exec.Command)}
 	}
 	return health, checks

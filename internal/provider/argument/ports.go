@@ -26,7 +26,7 @@ func PortsAttribute() schema.Attribute {
 // devices from the argument "devices".
 func (r *Reader) Ports(list types.List, devices map[string]map[string]string) []app.Published {
 	if list.IsUnknown() {
-		r.NotKnown("ports")
+		r.MarkUnknown("ports")
 	}
 	if count := len(list.Elements()); count > maxPorts {
 		r.Refuse(path.Root("ports"), "Invalid port", "ports has %d entries, and at most %d are possible. Combine them into ranges.", count, maxPorts)
@@ -38,7 +38,7 @@ func (r *Reader) Ports(list types.List, devices map[string]map[string]string) []
 		at := path.Root("ports").AtListIndex(n)
 		text, _ := element.(types.String)
 		if text.IsUnknown() {
-			r.NotKnown("ports")
+			r.MarkUnknown("ports")
 			continue
 		}
 		p, err := app.ParsePublished(text.ValueString())

@@ -28,8 +28,8 @@ func (r *Reader) Known(arguments ...string) bool {
 	return !slices.ContainsFunc(arguments, func(name string) bool { return r.unknown[name] })
 }
 
-// NotKnown records that an argument has an unknown value.
-func (r *Reader) NotKnown(argument string) {
+// MarkUnknown records that an argument has an unknown value.
+func (r *Reader) MarkUnknown(argument string) {
 	if r.unknown == nil {
 		r.unknown = map[string]bool{}
 	}
@@ -47,16 +47,16 @@ func (r *Reader) Append(errs ...diag.Diagnostic) { r.problems.Append(errs...) }
 // Diagnostics returns the recorded errors.
 func (r *Reader) Diagnostics() diag.Diagnostics { return slices.Clone(r.problems) }
 
-// Written reports whether all values are known and not null. An unknown value doesn't count as set, because it may turn out to be
+// IsSet reports whether all values are known and not null. An unknown value doesn't count as set, because it may turn out to be
 // null.
-func Written(values ...attr.Value) bool {
+func IsSet(values ...attr.Value) bool {
 	return !slices.ContainsFunc(values, func(v attr.Value) bool { return v.IsNull() || v.IsUnknown() })
 }
 
 // Text reads a string. It returns "" for null.
 func (r *Reader) Text(argument string, v types.String) string {
 	if v.IsUnknown() {
-		r.NotKnown(argument)
+		r.MarkUnknown(argument)
 	}
 	return v.ValueString()
 }
@@ -64,7 +64,7 @@ func (r *Reader) Text(argument string, v types.String) string {
 // Number reads an integer. It returns 0 for null.
 func (r *Reader) Number(argument string, v types.Int64) int {
 	if v.IsUnknown() {
-		r.NotKnown(argument)
+		r.MarkUnknown(argument)
 	}
 	return int(v.ValueInt64())
 }
@@ -72,7 +72,7 @@ func (r *Reader) Number(argument string, v types.Int64) int {
 // Bool reads a boolean. It returns fallback if v is null or unknown.
 func (r *Reader) Bool(argument string, v types.Bool, fallback bool) bool {
 	if v.IsUnknown() {
-		r.NotKnown(argument)
+		r.MarkUnknown(argument)
 	}
 	if v.IsNull() || v.IsUnknown() {
 		return fallback
@@ -100,7 +100,7 @@ func (r *Reader) Texts(argument string, m types.Map) map[string]string {
 
 func (r *Reader) textsAt(argument string, at path.Path, m types.Map) map[string]string {
 	if m.IsUnknown() {
-		r.NotKnown(argument)
+		r.MarkUnknown(argument)
 	}
 	if m.IsNull() || m.IsUnknown() {
 		return nil
@@ -121,7 +121,7 @@ func (r *Reader) textsAt(argument string, at path.Path, m types.Map) map[string]
 // List reads a list of strings. It returns nil for null, and an empty slice for an empty list.
 func (r *Reader) List(argument string, l types.List) []string {
 	if l.IsUnknown() {
-		r.NotKnown(argument)
+		r.MarkUnknown(argument)
 	}
 	all := r.Elements(argument, l.Elements())
 	if all == nil && !l.IsNull() {
@@ -141,16 +141,16 @@ func (r *Reader) Elements(argument string, elements []attr.Value) []string {
 	return all
 }
 
-// Given reports whether an object is known and not null. If it is unknown, Given marks the argument as unknown.
-func (r *Reader) Given(argument string, object types.Object) bool {
+// IsObjectSet reports whether an object is known and not null. If it is unknown, Given marks the argument as unknown.
+func (r *Reader) IsObjectSet(argument string, object types.Object) bool {
 	if object.IsUnknown() {
-		r.NotKnown(argument)
+		r.MarkUnknown(argument)
 	}
 	return !object.IsNull() && !object.IsUnknown()
 }
 
-// Fields reads an object into a struct. It returns false only if the struct doesn't match the schema.
-func (r *Reader) Fields(ctx context.Context, at path.Path, object types.Object, into any) bool {
+// DecodeFields reads an object into a struct. It returns false only if the struct doesn't match the schema.
+func (r *Reader) DecodeFields(ctx context.Context, at path.Path, object types.Object, into any) bool {
 	var texts []error
 	for _, one := range object.As(ctx, into, objectOptions) {
 		texts = append(texts, errors.New(one.Summary()+": "+one.Detail()))

@@ -110,7 +110,7 @@ func (r *Reader) Rollout(ctx context.Context, object types.Object) plan.Policy {
 	policy.FollowsWork = true
 	policy.ClientWait = defaultClientWait
 	at := path.Root("rollout")
-	if !r.Given("rollout", object) {
+	if !r.IsObjectSet("rollout", object) {
 		return policy
 	}
 	block, ok := r.rolloutFields(ctx, at, object)
@@ -152,7 +152,7 @@ func (r *Reader) rolloutFields(ctx context.Context, at path.Path, object types.O
 		}
 	}
 
-	ok := r.Fields(ctx, at, types.ObjectValueMust(kinds, values), &block)
+	ok := r.DecodeFields(ctx, at, types.ObjectValueMust(kinds, values), &block)
 	return block, ok
 }
 

@@ -36,8 +36,8 @@ func (all Unknowns) Names() (names []string) {
 	return names
 }
 
-// In reports whether every unknown value belongs to one of the given arguments.
-func (all Unknowns) In(arguments ...string) bool {
+// AreAllIn reports whether every unknown value belongs to one of the given arguments.
+func (all Unknowns) AreAllIn(arguments ...string) bool {
 	return !slices.ContainsFunc(all, func(u Unknown) bool { return !slices.Contains(arguments, u.Argument) })
 }
 
@@ -46,9 +46,9 @@ func (all Unknowns) Has(argument string) bool {
 	return slices.ContainsFunc(all, func(u Unknown) bool { return u.Argument == argument })
 }
 
-// Assume returns a copy of config in which each unknown value is replaced with its value in state, or is left out if state has none. It also returns the
+// AssumeUnknowns returns a copy of config in which each unknown value is replaced with its value in state, or is left out if state has none. It also returns the
 // list of those values. Write-only arguments stay unknown, because a plan needs no secrets, and so do "running" and "timeouts".
-func Assume(config tfsdk.Config, state tftypes.Value) (tfsdk.Config, Unknowns) {
+func AssumeUnknowns(config tfsdk.Config, state tftypes.Value) (tfsdk.Config, Unknowns) {
 	var unknown Unknowns
 	written, prior := maps.Clone(entriesOf(config.Raw)), entriesOf(state)
 	attributes := config.Schema.GetAttributes()

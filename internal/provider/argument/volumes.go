@@ -89,7 +89,7 @@ var volumeName = regexp.MustCompile(`^[a-z]([a-z0-9-]{0,30}[a-z0-9])?$`)
 // Volumes reads the argument "volumes".
 func (r *Reader) Volumes(ctx context.Context, m types.Map) []renderer.Volume {
 	if m.IsUnknown() {
-		r.NotKnown("volumes")
+		r.MarkUnknown("volumes")
 	}
 	var all []renderer.Volume
 	mounted := map[string]string{}
@@ -102,7 +102,7 @@ func (r *Reader) Volumes(ctx context.Context, m types.Map) []renderer.Volume {
 			continue
 		}
 		one, ok := r.volumeFields(ctx, at, object)
-		if !r.Given("volumes", object) || !ok {
+		if !r.IsObjectSet("volumes", object) || !ok {
 			continue
 		}
 		v := renderer.Volume{
@@ -132,7 +132,7 @@ func (r *Reader) Volumes(ctx context.Context, m types.Map) []renderer.Volume {
 func (r *Reader) volumeFields(ctx context.Context, at frameworkpath.Path, object types.Object) (volumeModel, bool) {
 	var one volumeModel
 	if _, shareable := object.AttributeTypes(ctx)["shared"]; shareable || object.IsUnknown() {
-		return one, !object.IsUnknown() && r.Fields(ctx, at, object, &one)
+		return one, !object.IsUnknown() && r.DecodeFields(ctx, at, object, &one)
 	}
 	var own struct {
 		Path        types.String `tfsdk:"path"`
@@ -146,7 +146,7 @@ func (r *Reader) volumeFields(ctx context.Context, at frameworkpath.Path, object
 		GID         types.Int64  `tfsdk:"gid"`
 		Mode        types.String `tfsdk:"mode"`
 	}
-	ok := r.Fields(ctx, at, object, &own)
+	ok := r.DecodeFields(ctx, at, object, &own)
 	return volumeModel{
 		Path: own.Path, Size: own.Size, Pool: own.Pool, Retain: own.Retain, Local: own.Local, LocalReason: own.LocalReason,
 		Existing: own.Existing, UID: own.UID, GID: own.GID, Mode: own.Mode,
@@ -165,9 +165,9 @@ func (r *Reader) checkVolume(at frameworkpath.Path, v renderer.Volume, one volum
 			r.Refuse(at.AtName("path"), "Invalid volume path", "%q can't be the mount path of volume %s. Use an absolute path such as /var/lib/data, without \"..\" or extra slashes, and not in /dev, /proc or /sys.", v.Path, v.Name)
 		}
 	}
-	if Written(one.Existing) {
+	if IsSet(one.Existing) {
 		for name, value := range map[string]attr.Value{"size": one.Size, "retain": one.Retain, "uid": one.UID, "gid": one.GID, "mode": one.Mode} {
-			if Written(value) {
+			if IsSet(value) {
 				r.Refuse(at.AtName(name), "Existing volume", "%s can't be set for volume %s, because the provider never changes an existing volume. Remove this argument, and change the setting in the resource that manages %q.", name, v.Name, v.Existing)
 			}
 		}
@@ -179,7 +179,7 @@ func (r *Reader) checkVolume(at frameworkpath.Path, v renderer.Volume, one volum
 	case known && !v.Local && !one.LocalReason.IsNull():
 		r.Refuse(at.AtName("local_reason"), "Unexpected reason", "local_reason of volume %s requires local = true. Set both or remove local_reason.", v.Name)
 	}
-	if !one.Shared.IsUnknown() && !v.Shared && Written(one.ShareSafe) {
+	if !one.Shared.IsUnknown() && !v.Shared && IsSet(one.ShareSafe) {
 		r.Refuse(at.AtName("share_safe"), "Unexpected reason", "share_safe of volume %s requires shared = true. Set both or remove share_safe.", v.Name)
 	}
 }

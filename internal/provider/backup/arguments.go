@@ -74,12 +74,12 @@ const defaultCheckRead = "5%"
 
 func (d *parsedArguments) readCheck(check types.Object) {
 	var m checkModel
-	if !argument.Written(check) || !d.Fields(context.Background(), path.Root("check"), check, &m) {
+	if !argument.IsSet(check) || !d.DecodeFields(context.Background(), path.Root("check"), check, &m) {
 		return
 	}
 
 	d.Settings.Check.Every = argument.ParseInterval(m.Every.ValueString())
-	if argument.Written(m.Every) && d.Settings.Check.Every <= 0 {
+	if argument.IsSet(m.Every) && d.Settings.Check.Every <= 0 {
 		d.reject("check", `check.every is %s, which is not an interval such as "7d" or "12h".`, m.Every)
 	}
 
@@ -126,7 +126,7 @@ func (d *parsedArguments) checkRepository(m *model) {
 
 // readKeep reads the retention policy, which maps a period such as "daily" to the number of backups to keep.
 func (d *parsedArguments) readKeep(keep types.Map) {
-	if argument.Written(keep) && len(keep.Elements()) == 0 {
+	if argument.IsSet(keep) && len(keep.Elements()) == 0 {
 		d.reject("keep", "keep is empty. To keep all backups, remove it.")
 	}
 
@@ -144,7 +144,7 @@ func (d *parsedArguments) readKeep(keep types.Map) {
 func (d *parsedArguments) readVariables(m *model) {
 	d.App.Environment, d.Secrets = d.Texts("environment", m.Environment), d.Texts("secrets_wo", m.Secrets)
 	secrets := m.Secrets.Elements()
-	if argument.Written(m.Secrets) && secrets[passwordName] == nil {
+	if argument.IsSet(m.Secrets) && secrets[passwordName] == nil {
 		d.reject("secrets_wo", "secrets_wo lacks RESTIC_PASSWORD. Keep a copy of it away from the server: no backup opens without it.")
 	}
 

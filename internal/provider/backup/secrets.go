@@ -25,7 +25,7 @@ func (r *Resource) compareSecrets(ctx context.Context, req resource.ModifyPlanRe
 	var prior, config model
 	diags := slices.Concat(req.State.Get(ctx, &prior), req.Config.Get(ctx, &config))
 	sameNameAndVersion := config.Name.Equal(prior.Name) && config.SecretsVersion.Equal(prior.SecretsVersion)
-	if diags.HasError() || !sameNameAndVersion || !argument.Written(config.Secrets) {
+	if diags.HasError() || !sameNameAndVersion || !argument.IsSet(config.Secrets) {
 		return diags
 	}
 

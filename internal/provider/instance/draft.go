@@ -37,7 +37,7 @@ func newDraft(ctx context.Context, m *model) *workload.Draft {
 	w.App.VM = d.Text("type", m.Type) == vm
 	d.Read(ctx, &m.Common, taken(ctx, m))
 	w.Node = d.Text("node", m.Node)
-	if argument.Written(m.Node, m.ClusterGroup) {
+	if argument.IsSet(m.Node, m.ClusterGroup) {
 		d.Refuse(path.Root("cluster_group"), "Unexpected cluster_group", "cluster_group conflicts with node. Remove one of the two.")
 	}
 	d.readAddresses(m)
@@ -50,14 +50,14 @@ func newDraft(ctx context.Context, m *model) *workload.Draft {
 // taken maps each reserved device name to the argument that creates the device.
 func taken(ctx context.Context, m *model) map[string]string {
 	all := map[string]string{}
-	if argument.Written(m.MAC) {
+	if argument.IsSet(m.MAC) {
 		all["eth0"] = "mac"
 	}
-	if argument.Written(m.StaticIP) {
+	if argument.IsSet(m.StaticIP) {
 		all["eth0"] = "static_ip"
 	}
 	var security securityModel
-	if argument.Written(m.Security) && (&argument.Reader{}).Fields(ctx, path.Root("security"), m.Security, &security) && security.TPM.ValueBool() {
+	if argument.IsSet(m.Security) && (&argument.Reader{}).DecodeFields(ctx, path.Root("security"), m.Security, &security) && security.TPM.ValueBool() {
 		all[tpmDevice] = "security.tpm"
 	}
 	return all

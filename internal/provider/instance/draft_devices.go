@@ -34,9 +34,9 @@ func (d *draft) readAddresses(m *model) {
 	if m.Network.IsNull() {
 		const missing = "static_ip and mac require network. Set network to the name of the Incus network that eth0 uses."
 		switch {
-		case argument.Written(m.StaticIP):
+		case argument.IsSet(m.StaticIP):
 			d.Refuse(path.Root("static_ip"), "Missing network", missing)
-		case argument.Written(m.MAC):
+		case argument.IsSet(m.MAC):
 			d.Refuse(path.Root("mac"), "Missing network", missing)
 		}
 		return
@@ -72,7 +72,7 @@ func (d *draft) readAddresses(m *model) {
 func (d *draft) readSecurity(ctx context.Context, m *model) {
 	at := path.Root("security")
 	var block securityModel
-	if !d.Given("security", m.Security) || !d.Fields(ctx, at, m.Security, &block) {
+	if !d.IsObjectSet("security", m.Security) || !d.DecodeFields(ctx, at, m.Security, &block) {
 		return
 	}
 	if !d.Want.App.VM && d.Known("type") {
@@ -85,7 +85,7 @@ func (d *draft) readSecurity(ctx context.Context, m *model) {
 	if block.SecureBoot.IsNull() {
 		return
 	}
-	if _, twice := d.Want.App.Config[secureBootKey]; twice && argument.Written(block.SecureBoot) {
+	if _, twice := d.Want.App.Config[secureBootKey]; twice && argument.IsSet(block.SecureBoot) {
 		d.Refuse(path.Root("config").AtMapKey(secureBootKey), "Duplicate key", "The argument secure_boot already sets the Incus key %s. Remove this key from config, or remove secure_boot.", secureBootKey)
 		return
 	}

@@ -86,7 +86,7 @@ func readArguments(m *model) (bridges.ForApps, diag.Diagnostics) {
 		r.Refuse(path.Root("name"), "Invalid name", "Name %q has %d characters. Use %d to %d.", want.Name, length, minName, maxName)
 	}
 
-	if argument.Written(m.Subnet) {
+	if argument.IsSet(m.Subnet) {
 		subnet, err := addresses.ParseSubnet(m.Subnet.ValueString())
 		if err != nil {
 			r.Refuse(path.Root("subnet"), "Invalid subnet", "%s", sentence.Of(err))

@@ -83,7 +83,7 @@ func readArguments(ctx context.Context, m *model, project string) (stack.Argumen
 
 	for name, value := range m.Overrides.Elements() {
 		var override overrideModel
-		if object, _ := value.(types.Object); d.Given("overrides", object) && d.Fields(ctx, path.Root("overrides").AtMapKey(name), object, &override) {
+		if object, _ := value.(types.Object); d.IsObjectSet("overrides", object) && d.DecodeFields(ctx, path.Root("overrides").AtMapKey(name), object, &override) {
 			d.readOverride(ctx, name, override)
 		}
 	}

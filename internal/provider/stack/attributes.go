@@ -190,7 +190,7 @@ func sortedTexts(texts []string) types.List {
 // rolloutPlanValue returns the value of the attribute rollout_plan. edits names the arguments that have changed. state is nil for a new stack.
 func rolloutPlanValue(c stack.Change, state *model, edits argument.Edits) types.Object {
 	summary := outcome.Summary(cmp.Or(state, &model{}).RolloutPlan, c.Summary(edits.Names))
-	if edits.Unknown {
+	if edits.IsIncomplete {
 		summary = types.StringUnknown()
 	}
 

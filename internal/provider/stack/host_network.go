@@ -44,7 +44,7 @@ func (d *argumentReader) readHostNetwork(ctx context.Context) {
 	const name, invalid = "host_network", "Invalid address"
 	at := path.Root(name)
 	var m hostNetworkModel
-	if !d.Given(name, d.config.HostNetwork) || !d.Fields(ctx, at, d.config.HostNetwork, &m) {
+	if !d.IsObjectSet(name, d.config.HostNetwork) || !d.DecodeFields(ctx, at, d.config.HostNetwork, &m) {
 		return
 	}
 

@@ -35,7 +35,7 @@ var (
 
 // readPage validates the `page` setting and reports problems to r. It returns nil if the setting is null or unknown.
 func readPage(r *argument.Reader, object types.Object) *page.Settings {
-	if !argument.Written(object) {
+	if !argument.IsSet(object) {
 		return nil
 	}
 

@@ -39,7 +39,7 @@ func (d *argumentReader) readSharedStorage(ctx context.Context) {
 	const name, invalid = "shared_storage", "Invalid shared storage"
 	at := tfpath.Root(name)
 	var m sharedStorageModel
-	if !d.Given(name, d.config.SharedStorage) || !d.Fields(ctx, at, d.config.SharedStorage, &m) {
+	if !d.IsObjectSet(name, d.config.SharedStorage) || !d.DecodeFields(ctx, at, d.config.SharedStorage, &m) {
 		return
 	}
 

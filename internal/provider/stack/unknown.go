@@ -27,7 +27,7 @@ var inPlaceArguments = []string{"backup", "rollout", "on_failure"}
 type partialPlanner struct {
 	*Resource
 	unknown argument.Unknowns
-	assumed model  // the configuration, with unknown values taken from the state or left out; see argument.Assume
+	assumed model  // the configuration, with unknown values taken from the state or left out; see argument.AssumeUnknowns
 	state   *model // nil for a new stack
 	memory  stack.Memory
 }
@@ -44,7 +44,7 @@ type trialPlan struct {
 func (r *Resource) planWithUnknowns(
 	ctx context.Context, req resource.ModifyPlanRequest, next, state *model, memory stack.Memory,
 ) (app.Warnings, diag.Diagnostics) {
-	config, unknown := argument.Assume(req.Config, req.State.Raw)
+	config, unknown := argument.AssumeUnknowns(req.Config, req.State.Raw)
 	p := &partialPlanner{Resource: r, unknown: unknown, state: state, memory: memory}
 	if diags := config.Get(ctx, &p.assumed); diags.HasError() {
 		return nil, diags
@@ -107,7 +107,7 @@ func (p *partialPlanner) unknownVariables() (names []string, namesKnown bool) {
 // onlyVariablesUnknown reports whether all unknown values are individual variables, secrets_wo_version, or in the arguments listed in except.
 func (p *partialPlanner) onlyVariablesUnknown(except ...string) bool {
 	_, namesKnown := p.unknownVariables()
-	return namesKnown && p.unknown.In(append([]string{"variables", "secrets_wo_version"}, except...)...)
+	return namesKnown && p.unknown.AreAllIn(append([]string{"variables", "secrets_wo_version"}, except...)...)
 }
 
 // planAssuming plans the stack as if the unknown values changed, or as if they stayed the same if changes is false. It only queries the server for

@@ -66,7 +66,7 @@ func (d *argumentReader) readVolumes(ctx context.Context) {
 	for _, name := range slices.Sorted(maps.Keys(elements)) {
 		var settings volumeModel
 		at, key := tfpath.Root("volumes").AtMapKey(name), compose.KeyOf(name)
-		if object, _ := elements[name].(types.Object); !d.Given("volumes", object) || !d.Fields(ctx, at, object, &settings) {
+		if object, _ := elements[name].(types.Object); !d.IsObjectSet("volumes", object) || !d.DecodeFields(ctx, at, object, &settings) {
 			continue
 		}
 

@@ -71,10 +71,10 @@ func (d *Draft) Read(ctx context.Context, c *Common, taken map[string]string) {
 	a.Files = d.Files(ctx, c.Files)
 	a.Volumes = d.Volumes(ctx, c.Volumes)
 	devices := map[string]string{}
-	if argument.Written(c.Network) {
+	if argument.IsSet(c.Network) {
 		devices["eth0"] = "network"
 	}
-	if argument.Written(c.StoragePool) {
+	if argument.IsSet(c.StoragePool) {
 		devices["root"] = "storage_pool"
 	}
 	for name, by := range taken {

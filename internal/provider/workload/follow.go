@@ -148,7 +148,7 @@ func (r *Resource) recordTagAfterApply(
 
 // warnOfIneffectiveRetry warns if follow_tag_retry is set without follow_tag.
 func warnOfIneffectiveRetry(c *Common) (diags diag.Diagnostics) {
-	if argument.Written(c.FollowTagRetry) && !c.FollowTag.IsUnknown() && !c.FollowTag.ValueBool() {
+	if argument.IsSet(c.FollowTagRetry) && !c.FollowTag.IsUnknown() && !c.FollowTag.ValueBool() {
 		diags.AddAttributeWarning(path.Root("follow_tag_retry"), "Argument has no effect", "follow_tag_retry needs follow_tag = true. Set that, or remove it.")
 	}
 	return diags

@@ -21,7 +21,7 @@ func planValue(p plan.Plan, isNew bool, prior types.Object, edits argument.Edits
 	case isNew:
 		newVersion := p.To // may be empty
 		return outcome.Plan(p, isNew, outcome.Summary(prior, strings.TrimSpace("create "+newVersion)))
-	case edits.Unknown: // the list of edits is incomplete until the apply
+	case edits.IsIncomplete: // the list of edits is incomplete until the apply
 		return outcome.Plan(p, isNew, types.StringUnknown())
 	}
 	return outcome.Plan(p, isNew, outcome.Summary(prior, p.Summary(edits.Names)))

@@ -29,7 +29,7 @@ var (
 
 // checkWithUnknowns runs the trial plan, and adds a warning to p that says what could not be checked.
 func (p *Planning) checkWithUnknowns(ctx context.Context, req resource.ModifyPlanRequest) diag.Diagnostics {
-	config, unknown := argument.Assume(req.Config, req.State.Raw)
+	config, unknown := argument.AssumeUnknowns(req.Config, req.State.Raw)
 	if len(unknown) == 0 {
 		return nil
 	}
@@ -43,7 +43,7 @@ func (p *Planning) checkWithUnknowns(ctx context.Context, req resource.ModifyPla
 	}
 
 	// If the trial fails, try again without the simulated change. An error that remains doesn't depend on the unknown values.
-	isConclusive := trial != nil && unknown.In(passThroughArguments...)
+	isConclusive := trial != nil && unknown.AreAllIn(passThroughArguments...)
 	if isConclusive && diags.HasError() {
 		if _, unchangedDiags := p.trialPlan(ctx, config, nil); unchangedDiags.HasError() {
 			return unchangedDiags
@@ -74,7 +74,7 @@ func placeholderVariables(unknown argument.Unknowns) map[string]string {
 			all[u.Key] = value
 		}
 	}
-	if len(all) == 0 && !unknown.In(inPlaceArguments...) {
+	if len(all) == 0 && !unknown.AreAllIn(inPlaceArguments...) {
 		all["KNOWN_AFTER_APPLY"] = value
 	}
 	return all
