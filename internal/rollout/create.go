@@ -52,7 +52,7 @@ func (r *run) prepareMove(ctx context.Context, rep *replica) error {
 func (r *run) prepareVolumes(ctx context.Context, rep *replica) error {
 	rep.stage = attempted
 	if r.image.Container {
-		rep.volumes.Owner, rep.volumes.Open = r.containers.Owner(rep.want.Spec), true
+		rep.volumes.Owner, rep.volumes.Open = r.containers.ConfiguredUser(rep.want.Spec), true
 		rep.volumes.UID, rep.volumes.GID = r.containers.User(rep.want.Spec)
 	}
 	return rep.volumes.Provide(ctx)

@@ -122,7 +122,7 @@ func checkImage(ctx context.Context, r *run) (err error) {
 	if n := slices.IndexFunc(problems, func(p inventory.Problem) bool { return p.WarningTitle == "" }); n >= 0 {
 		return r.unchangedFailure(inventory.ErrRefused, "start the rollout", problems[n].Err)
 	}
-	request := container.Inputs{Site: r.site, App: r.want.App, Plan: r.plan, Image: found, Run: r.id, WithoutLog: r.WithoutLogs}
+	request := container.Inputs{Site: r.site, App: r.want.App, Plan: r.plan, Image: found, ApplyID: r.id, WithoutLog: r.WithoutLogs}
 	request.HasClients = r.want.HasClients() || r.want.App.Config[app.KeyMonitor] != "" // it reports the firewall; see package nftables
 	r.containers, err = container.Prepare(ctx, r.Incus, r.instances, request)
 	if errors.Is(err, inventory.ErrRefused) {

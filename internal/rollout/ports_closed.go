@@ -88,7 +88,7 @@ func closeKeptPorts(r *run, ctx context.Context) error {
 		}
 
 		tag := r.closedPortsTag(rep)
-		hasNATHelper := container.ServesWaits(i.Config) // the helper process that acts on the tag
+		hasNATHelper := container.CanHoldClients(i.Config) // the helper process that acts on the tag
 		if tag == "" || rep.Action == plan.Remove || !hasNATHelper {
 			continue
 		}

@@ -208,7 +208,7 @@ func (w writerRollout) Stopping() { w.rep.stopping(w.run.Clock.Now()) }
 func (w writerRollout) Post(idle bool) incus.InstancesPost {
 	post := w.run.post(w.rep)
 	if idle {
-		w.run.containers.Idle(w.rep.want.Spec, post.Config)
+		w.run.containers.ConfigureIdle(w.rep.want.Spec, post.Config)
 	}
 	return post
 }

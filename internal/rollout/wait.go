@@ -16,7 +16,7 @@ import (
 
 // While an instance is down, the server would normally refuse connections to its published ports. This file asks the server to drop the refusals for
 // a while (launcher.Wait), so that TCP clients keep retrying and see a delay instead of an error. The request is a tag on the instance. It
-// works only if the instance has the helper process that acts on this tag, which container.ServesWaits reports.
+// works only if the instance has the helper process that acts on this tag, which container.CanHoldClients reports.
 //
 // rep.Current is a replica's instance from before the update.
 
@@ -28,7 +28,7 @@ const waitSetupDelay = 250 * time.Millisecond
 func (r *run) makeClientsWait(ctx context.Context, instances ...*inventory.Instance) {
 	requested := false
 	for _, i := range instances {
-		if i == nil || !i.Running() || !container.ServesWaits(i.Config) || r.want.Rollout.ClientWait == 0 {
+		if i == nil || !i.Running() || !container.CanHoldClients(i.Config) || r.want.Rollout.ClientWait == 0 {
 			continue
 		}
 		wait := launcher.Wait{ID: fmt.Sprint(r.Clock.Now().UnixMilli()), For: r.want.Rollout.ClientWait, Ports: preflight.WaitingPorts(r.want.DesiredState, i)}
@@ -68,7 +68,7 @@ func (r *run) mayKeepPorts() bool {
 
 	rep := r.replicas[0]
 	reusesCandidate := rep.Candidate != nil // from an interrupted apply
-	if rep.Action != plan.Replace || reusesCandidate || !rep.Current.Running() || !container.ServesWaits(rep.Current.Config) {
+	if rep.Action != plan.Replace || reusesCandidate || !rep.Current.Running() || !container.CanHoldClients(rep.Current.Config) {
 		return false
 	}
 	newAddress := rep.spot.Address

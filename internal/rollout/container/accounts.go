@@ -54,7 +54,7 @@ func (s *Setup) tempInstanceRequest() incus.InstancesPost {
 		App: s.App.Name, Type: s.App.Type, Replica: s.firstTask.Replica.Key, Generation: s.firstTask.Generation, Phase: app.Candidate,
 		Image: s.Image.Fingerprint, Version: s.Image.Version, Spec: want.Cold, InPlace: want.InPlace,
 	}
-	config := map[string]string{app.KeyRun: s.Run, inventory.BootKey: inventory.NoBoot, "security.protection.delete": "false"}
+	config := map[string]string{app.KeyRun: s.ApplyID, inventory.BootKey: inventory.NoBoot, "security.protection.delete": "false"}
 	maps.Copy(config, tags.Config())
 	maps.Copy(config, s.Image.Tags())
 	for key, value := range spec.InPlace.Config {
@@ -71,7 +71,7 @@ func (s *Setup) tempInstanceRequest() incus.InstancesPost {
 		}
 	}
 
-	applyIDSuffix := strings.ToLower(s.Run[max(0, len(s.Run)-6):])
+	applyIDSuffix := strings.ToLower(s.ApplyID[max(0, len(s.ApplyID)-6):])
 	return incus.InstancesPost{
 		Name: tags.App + "-read-" + applyIDSuffix, Type: "container",
 		Source:      incus.InstanceSource{Type: "image", Fingerprint: tags.Image},

@@ -42,11 +42,11 @@ const natCleanerScript = `PATH=` + renderer.ServerPath + `;
 	(said=$(run 2>&1); [ -z "$said" ] || printf "could not clean the NAT of the server, or make clients wait: %s\n" "$said" >>"$LXC_CONSOLE_LOGPATH") &`
 
 // cleanerArguments are the PID of the container's first process and Incus's folder for the container. Provider releases up to 5d182c05 pass only the
-// PID, so ServesWaits uses this text to recognize the newer hook.
+// PID, so CanHoldClients uses this text to recognize the newer hook.
 const cleanerArguments = `$LXC_PID "${root%/*}"`
 
-// ServesWaits reports whether the instance with this configuration has a NAT cleaner that can make clients wait.
-func ServesWaits(config map[string]string) bool {
+// CanHoldClients reports whether the instance with this configuration has a NAT cleaner that can make clients wait.
+func CanHoldClients(config map[string]string) bool {
 	rawLXC := config[renderer.RawLXCKey]
 	return strings.Contains(rawLXC, cleanerArguments)
 }
@@ -56,7 +56,7 @@ func ServesWaits(config map[string]string) bool {
 // removed. Newer ones have the setting HoldsRelays, and an instance that can't make clients wait gains nothing from removing the relays.
 func MayKeepRelays(config map[string]string) bool {
 	settings, _ := launcher.Parse(config[launcher.Key])
-	return settings.HoldsRelays || !ServesWaits(config)
+	return settings.HoldsRelays || !CanHoldClients(config)
 }
 
 // natLines returns the raw.lxc line that installs the hook, if clients reach the instance through the server's NAT or through a proxy.

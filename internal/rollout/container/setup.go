@@ -43,11 +43,11 @@ type Incus interface {
 
 // Inputs holds the facts about an apply that Prepare needs.
 type Inputs struct {
-	Site  site.Site
-	App   renderer.App
-	Plan  plan.Plan
-	Image image.Image
-	Run   string // ID of the apply
+	Site    site.Site
+	App     renderer.App
+	Plan    plan.Plan
+	Image   image.Image
+	ApplyID string // ID of the apply
 
 	HasClients bool // clients reach the instances through the server's NAT or a proxy; see plan.DesiredState.HasClients
 	WithoutLog bool // don't attach a volume for the container's log; see package logs
@@ -126,7 +126,7 @@ func (s *Setup) Configure(spec renderer.Spec, config map[string]string, devices 
 	}
 
 	// Set the oci.* keys for the user, the working directory and the command, unless the spec has these keys already.
-	mainProcess := renderer.Container{User: s.Owner(spec), WorkingDir: spec.Container.WorkingDir}
+	mainProcess := renderer.Container{User: s.ConfiguredUser(spec), WorkingDir: spec.Container.WorkingDir}
 	if spec.Container.ChangesCommand() {
 		mainProcess.Command = s.commandLine(spec)
 	}
@@ -198,9 +198,9 @@ func (s *Setup) imageLabel() string {
 	return text
 }
 
-// Idle changes the configuration of a new instance so that it only sleeps, instead of starting the image's software. The instance runs without the
+// ConfigureIdle changes the configuration of a new instance so that it only sleeps, instead of starting the image's software. The instance runs without the
 // launcher, so that LXC's init reaps the processes that executed commands leave behind.
-func (s *Setup) Idle(spec renderer.Spec, config map[string]string) {
+func (s *Setup) ConfigureIdle(spec renderer.Spec, config map[string]string) {
 	if s == nil {
 		return
 	}

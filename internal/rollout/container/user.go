@@ -14,8 +14,8 @@ import (
 
 // This file determines the user and the groups that a container's main process runs as.
 
-// Owner returns the user that the spec configures, in the numeric form "UID" or "UID:GID". It returns "" if the spec keeps the image's user.
-func (s *Setup) Owner(spec renderer.Spec) string {
+// ConfiguredUser returns the user that the spec configures, in the numeric form "UID" or "UID:GID". It returns "" if the spec keeps the image's user.
+func (s *Setup) ConfiguredUser(spec renderer.Spec) string {
 	if s == nil || s.namedAccount == nil {
 		return spec.Container.User
 	}
@@ -28,7 +28,7 @@ func (s *Setup) User(spec renderer.Spec) (uid, gid int) {
 	if s == nil {
 		return 0, 0
 	}
-	user, group, _ := strings.Cut(s.Owner(spec), ":")
+	user, group, _ := strings.Cut(s.ConfiguredUser(spec), ":")
 	if uid, set := launcher.ParseID(cmp.Or(user, spec.Config["environment.PUID"])); set {
 		gid, _ = launcher.ParseID(cmp.Or(group, spec.Config["environment.PGID"]))
 		return uid, gid

@@ -82,7 +82,7 @@ func (c PlannedChange) whyClientsCannotWait(i *inventory.Instance) string {
 		return "rollout.client_wait is 0s"
 	case c.Plan.Strategy == plan.MajorUpgrade:
 		return "this is a major upgrade"
-	case container.ServesWaits(i.Config): // the instance was created with support for waiting clients
+	case container.CanHoldClients(i.Config): // the instance was created with support for waiting clients
 		return ""
 	case !i.IsContainerImage():
 		return "they can wait only for a container image"
