@@ -32,10 +32,10 @@ func (r *run) checkDatabase(ctx context.Context, rep *replica) error {
 	}
 
 	start := database.NewInstance{
-		New: candidate, Old: rep.planned.Current, Image: r.image.Config.Env,
-		Within:  r.want.Rollout.HealthyDeadline + time.Minute, // an upper bound on the time since the candidate started
-		Empty:   r.want.Start.Empty,                           // the paths at which the user allows a start without data
-		Returns: r.plan.RestorePoint != "",                    // the apply goes back to a restore point
+		New: candidate, Old: rep.planned.Current, ImageEnv: r.image.Config.Env,
+		MaxUptime:    r.want.Rollout.HealthyDeadline + time.Minute, // an upper bound on the time since the candidate started
+		MayBeEmptyAt: r.want.Start.Empty,                           // the paths at which the user allows a start without data
+		IsRestore:    r.plan.RestorePoint != "",                    // the apply goes back to a restore point
 	}
 	err := retry.WhileTemporary(ctx, r.Clock, func() error { return start.Check(ctx, r.Incus.UseTarget("")) })
 	programMayExit := rep.next.App.Config[app.KeyEnds] != ""

@@ -97,7 +97,7 @@ func TestNewDatabaseFailsWhereThereWasOne(t *testing.T) {
 		"MariaDB is wiped":        {old: maria, next: maria, files: files{"/var/lib/mysql/mysql/db.opt": 0}, want: had},
 		"MariaDB is upgraded":     {old: maria, next: maria, files: files{"/var/lib/mysql/mysql/db.opt": time.Hour, "/var/lib/mysql/mysql/plugin.frm": 0}},
 	} {
-		start := database.NewInstance{New: container(c.next), Old: container(c.old), Within: time.Minute, Empty: c.empty, Returns: c.returns}
+		start := database.NewInstance{New: container(c.next), Old: container(c.old), MaxUptime: time.Minute, MayBeEmptyAt: c.empty, IsRestore: c.returns}
 		err := start.Check(t.Context(), c.files)
 		if errors.Is(err, database.ErrInitialized) != (c.want != "") || !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%s: %v, want %q", name, err, c.want)

@@ -24,11 +24,11 @@ var ErrInitialized = errors.New("has initialized a new, empty database")
 
 // NewInstance describes an instance that has just passed its health gate.
 type NewInstance struct {
-	New, Old *inventory.Instance // Old is the instance that New replaces, or nil
-	Image    map[string]string   // environment variables of New's image, which Incus has not listed on the instance since 7.0.2
-	Within   time.Duration       // upper bound on the time that has passed since New started
-	Empty    []string            // paths at which the user allows a start without data (start_empty)
-	Returns  bool                // the apply returns to a restore point
+	New, Old     *inventory.Instance // Old is the instance that New replaces, or nil
+	ImageEnv     map[string]string   // environment variables of New's image, which Incus has not listed on the instance since 7.0.2
+	MaxUptime    time.Duration       // upper bound on the time that has passed since New started
+	MayBeEmptyAt []string            // paths at which the user allows a start without data (start_empty)
+	IsRestore    bool                // the apply returns to a restore point
 }
 
 // Server is the part of Incus's API that Check uses.
@@ -40,8 +40,8 @@ type Server interface {
 // Check returns ErrInitialized if the new instance has initialized a database although there is existing data: either an older database in another
 // folder of its mounts, or the database of the old instance.
 func (s NewInstance) Check(ctx context.Context, server Server) error {
-	d := Of(envOf(s.New, s.Image))
-	mayBeEmpty := slices.ContainsFunc(s.Empty, func(at string) bool { return app.Overlap(at, d.Folder) })
+	d := Of(envOf(s.New, s.ImageEnv))
+	mayBeEmpty := slices.ContainsFunc(s.MayBeEmptyAt, func(at string) bool { return app.Overlap(at, d.Folder) })
 	if d.Software == "" || mayBeEmpty {
 		return nil
 	}
@@ -66,7 +66,7 @@ func (s NewInstance) Check(ctx context.Context, server Server) error {
 		return nil
 	}
 
-	oldEnv := envOf(s.Old, s.Image) // fallback in case the old image has been deleted
+	oldEnv := envOf(s.Old, s.ImageEnv) // fallback in case the old image has been deleted
 	if image, err := server.GetImageRuntime(ctx, s.Old.Tags.Image); err == nil {
 		oldEnv = envOf(s.Old, image.Env)
 	}
@@ -87,7 +87,7 @@ func joinEach(folder string, names []string) (all []string) {
 // file was written before the server's clock was set back.
 func (s NewInstance) writtenSinceStart(at time.Time) bool {
 	began := s.New.LastStart.Truncate(time.Second)
-	return !at.Before(began) && at.Before(began.Add(s.Within))
+	return !at.Before(began) && at.Before(began.Add(s.MaxUptime))
 }
 
 // hasInitialized reports whether the marker files show a freshly initialized database: at least one exists, all were written since the start, and none
@@ -126,13 +126,13 @@ func (s NewInstance) hadDatabase(d Database, oldEnv map[string]string) bool {
 	if old.Software != d.Software || oldSource == "" {
 		return false
 	}
-	if s.Returns { // a restore point must bring its database back
+	if s.IsRestore { // a restore point must bring its database back
 		return true
 	}
 
 	// Refusal, called without an accepted version, reports whether the major version has changed. The apply gets this far only if the user has accepted
 	// that, so a new database is expected. Some images convert the old data into it.
-	if version.DatabaseOf(oldEnv).Refusal(version.DatabaseOf(envOf(s.New, s.Image)), "", "") != "" {
+	if version.DatabaseOf(oldEnv).Refusal(version.DatabaseOf(envOf(s.New, s.ImageEnv)), "", "") != "" {
 		return false
 	}
 
