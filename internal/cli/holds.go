@@ -94,8 +94,8 @@ func (m movedTag) whyHeld(now time.Time) string {
 	// HoldReason compares the plans with and without the new image. The command has no real plan, so one minimal plan stands in for both.
 	p := plan.Plan{Versions: m.rules.typePolicy, To: m.versionArgument}
 	u := follow.Update{
-		From: m.running.Version, To: m.latest.Version, Data: m.hasData, Plan: p, Without: p, Tagged: true,
-		Database: m.running.Contains(), NextDatabase: m.latest.Contains(), Written: m.versionArgument,
+		From: m.running.Version, To: m.latest.Version, HasData: m.hasData, Plan: p, OldImagePlan: p, TagHasVersion: true,
+		Database: m.running.DatabaseOrZero(), NextDatabase: m.latest.DatabaseOrZero(), VersionArg: m.versionArgument,
 	}
 	holdReason, _, _ := strings.Cut(u.HoldReason(), ". ") // only the first sentence; the plan shows the advice that follows
 	isUpgradeAccepted := m.upgradeTo != "" && m.upgradeTo == u.NextDatabase.Version

@@ -25,12 +25,12 @@ func (p *planner) followTags() {
 
 	changesAnyway := p.GetsInstances()
 	for _, tag := range p.Follow.Decide(p.followedTags(), p.whyHeld) {
-		p.Warnings.Add(tag.Later...) // warnings about builds that are even newer than tag.Latest
+		p.Warnings.Add(tag.AgeWarnings...) // warnings about builds that are even newer than tag.Latest
 		if !tag.Moved() {
 			continue
 		}
-		if tag.Held != "" { // the reason why the update is held back
-			p.Warnings.Addf(app.HeldTitle, "%q is not updated to %s: %s.", tag.Image, tag.Latest, strings.TrimSuffix(tag.Held, "."))
+		if tag.HoldReason != "" { // the reason why the update is held back
+			p.Warnings.Addf(app.HeldTitle, "%q is not updated to %s: %s.", tag.Image, tag.Latest, strings.TrimSuffix(tag.HoldReason, "."))
 			continue
 		}
 
@@ -68,7 +68,7 @@ func (p *planner) keepVersions() {
 	for n, s := range p.Services {
 		record := p.privateState.Tags[s.Want.App.Image]
 		override := p.Overrides[s.Name]
-		if record == nil || !s.keepsImage() || !record.Awaits(override.Version) {
+		if record == nil || !s.keepsImage() || !record.IsOtherVersion(override.Version) {
 			continue
 		}
 
@@ -92,8 +92,8 @@ func (c Change) whyHeld(tag follow.Tag) string {
 		why := u.HoldReason()
 		// If the database can't start on its old data, use the message that is worded for stacks. Only the presence of a refusal matters here, so
 		// its last argument, a hint for the message, is empty.
-		if why != "" && u.Database.Refusal(u.NextDatabase, u.Written, "") != "" {
-			return u.Database.StackRefusal(u.NextDatabase, u.Written, s.Name)
+		if why != "" && u.Database.Refusal(u.NextDatabase, u.VersionArg, "") != "" {
+			return u.Database.StackRefusal(u.NextDatabase, u.VersionArg, s.Name)
 		}
 		if why != "" {
 			return fmt.Sprintf("%s. In a stack, `version` is in overrides[%q]", why, s.Name)
@@ -105,20 +105,20 @@ func (c Change) whyHeld(tag follow.Tag) string {
 // updateOf describes the update of a service to the latest build of its tag, for package follow. The update counts as affecting data if any service
 // of the stack has data, because a new version can migrate the data of other services too.
 func (c Change) updateOf(s ServiceChange, record *follow.Record) follow.Update {
-	// Present is the running build. Plan and Without are the plans with and without the new build, and Written is the user's `version` override.
+	// Running is the running build. Plan and Without are the plans with and without the new build, and Written is the user's `version` override.
 	u := follow.Update{
-		From: record.Present.Version, To: record.Latest.Version, Plan: s.Plan, Without: s.Plan,
-		Database: record.Present.Contains(), NextDatabase: record.Latest.Contains(), Written: c.Overrides[s.Name].Version,
+		From: record.Running.Version, To: record.Latest.Version, Plan: s.Plan, OldImagePlan: s.Plan,
+		Database: record.Running.DatabaseOrZero(), NextDatabase: record.Latest.DatabaseOrZero(), VersionArg: c.Overrides[s.Name].Version,
 	}
 	if s.existing != nil {
 		u.Database = c.databaseOf(s) // the registry may no longer have the current build
 	}
 	if c.allowsUpgrade(s.Name, u.NextDatabase) && u.Database.Precedes(u.NextDatabase) {
-		u.Written = cmp.Or(u.To, u.NextDatabase.Version)
+		u.VersionArg = cmp.Or(u.To, u.NextDatabase.Version)
 		u.Database = u.NextDatabase // the major upgrade converts the data to the new version
 	}
-	u.Plan.To = u.Written
-	u.Data = u.Database.Software != "" || slices.ContainsFunc(c.Services, func(other ServiceChange) bool {
+	u.Plan.To = u.VersionArg
+	u.HasData = u.Database.Software != "" || slices.ContainsFunc(c.Services, func(other ServiceChange) bool {
 		return record.HasData(other.Want.App) || c.joinsOtherStacks(other)
 	})
 	return u
@@ -136,7 +136,7 @@ func (m *Memory) RecordApply(ctx context.Context, c Change, committed bool, err 
 	for image, record := range m.Tags {
 		m.Tags[image] = new(*record) // copy the record, because c still refers to the original
 		if c.followsTags() {
-			m.Tags[image].Retry(c.Follow.Retry) // lets the user ask for another attempt with a rejected build
+			m.Tags[image].ApplyRetry(c.Follow.Retry) // lets the user ask for another attempt with a rejected build
 		}
 	}
 

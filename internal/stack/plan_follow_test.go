@@ -45,7 +45,7 @@ func TestWhichMovedTagIsFollowed(t *testing.T) {
 			tag: to("1.1.0"), want: "new web"},
 		{what: "another major version of a database", file: alone, tag: to("1.1.0"), database: "11.4.5", held: "the data is from 11.4.5"},
 		{what: "a major version of an image with a database", file: alone, tag: to("2.0.0"), database: "11.8.1", held: "major version"},
-		{what: "a tag that has not moved", file: hasData, tag: func(r *follow.Record) { r.Latest = r.Present }},
+		{what: "a tag that has not moved", file: hasData, tag: func(r *follow.Record) { r.Latest = r.Running }},
 		{what: "a build that was rolled back", file: hasData, tag: rolledBack, held: "was rolled back"},
 		{what: "that build on request", file: hasData, tag: rolledBack, argument: func(a *Arguments) { a.Follow.Retry = "today" }, want: "web"},
 		{what: "without follow_tags", file: hasData, tag: to("1.1.0"), argument: func(a *Arguments) { a.FollowTags = false }},
@@ -55,7 +55,7 @@ func TestWhichMovedTagIsFollowed(t *testing.T) {
 	} {
 		follows := func(a *Arguments) { a.FollowTags = true }
 		known := applied(draftOf(t, c.file, follows))
-		record := &follow.Record{Present: follow.Build{Digest: "sha256:a", Version: "1.0.0"}, Latest: follow.Build{Digest: "sha256:b", Version: "1.0.1"}}
+		record := &follow.Record{Running: follow.Build{Digest: "sha256:a", Version: "1.0.0"}, Latest: follow.Build{Digest: "sha256:b", Version: "1.0.1"}}
 		c.tag(record)
 		if c.database != "" {
 			known.Services["shop-web"].Facts.Database = version.Database{Software: "MariaDB", Version: c.database}
@@ -104,7 +104,7 @@ func TestWhenAMovedTagUpgradesPostgreSQL(t *testing.T) {
 		db := known.Services["shop-db"]
 		db.Facts = postgres(c.data)
 		latest := follow.Build{Digest: "sha256:b", Version: c.to, Database: new(postgres("18").Database)}
-		known.Tags = map[string]*follow.Record{db.Image: {Present: follow.Build{Digest: "sha256:a", Version: c.from}, Latest: latest}}
+		known.Tags = map[string]*follow.Record{db.Image: {Running: follow.Build{Digest: "sha256:a", Version: c.from}, Latest: latest}}
 
 		change := draft.Plan(&Prior{Applied: true}, known)
 

@@ -155,7 +155,7 @@ func TestWhichServicesStopWithoutARestorePoint(t *testing.T) {
 	movedTag := func(m *Memory) {
 		clock := m.Services["shop-clock"]
 		clock.Seen.First().Tags.Digest = "sha256:a"
-		m.Tags = map[string]*follow.Record{clock.Image: {Present: follow.Build{Digest: "sha256:a"}, Latest: follow.Build{Digest: "sha256:b"}}}
+		m.Tags = map[string]*follow.Record{clock.Image: {Running: follow.Build{Digest: "sha256:a"}, Latest: follow.Build{Digest: "sha256:b"}}}
 	}
 	for _, u := range []anUpdate{
 		{what: "no edit", to: "ZONE: a", want: "in-place"},

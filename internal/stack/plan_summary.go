@@ -148,7 +148,7 @@ func (s ServiceChange) describeUpdate(edited []string) description {
 		policy = version.PostgreSQL
 	}
 	if tag := s.movedTag; tag != nil {
-		from, to := tag.Present, tag.Latest
+		from, to := tag.Running, tag.Latest
 		from.Version, to.Version = follow.ShownVersions(s.Want.App.Image, from.Version, to.Version, s.Want.App.Version)
 		d.from, d.to = from.String(), to.String()
 		d.change, _ = version.Classify(policy, from.Version, to.Version)

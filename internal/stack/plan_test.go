@@ -25,7 +25,7 @@ func TestPlanningAndInspectingChangeNoneOfTheirInputs(t *testing.T) {
 	known := applied(draftOf(t, shop, follows))
 	rejected := &follow.Rejection{Build: follow.Build{Digest: "sha256:b"}}
 	known.Tags = map[string]*follow.Record{
-		known.Services["shop-clock"].Image: {Present: follow.Build{Digest: "sha256:a"}, Latest: rejected.Build, Rejected: rejected},
+		known.Services["shop-clock"].Image: {Running: follow.Build{Digest: "sha256:a"}, Latest: rejected.Build, Rejected: rejected},
 	}
 	draft := draftOf(t, strings.Replace(shop, "{ZONE: a}", "{ZONE: a}, volumes: [db:/data]", 1), follows)
 	knownBefore, draftBefore := clone.Clone(known), clone.Clone(draft)

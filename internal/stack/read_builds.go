@@ -120,7 +120,7 @@ func (r reader) inheritedBuilds(ctx context.Context) (digests map[string]string,
 		}
 
 		inheritor := follow.Inheritor{
-			Last: last, Tried: tried, SameName: last.Image == name, Follows: r.change.FollowTags, Written: r.change.Overrides[s.Name].Version,
+			Last: last, NeverPromoted: tried, SameName: last.Image == name, FollowsTag: r.change.FollowTags, VersionArg: r.change.Overrides[s.Name].Version,
 		}
 		inheritor.Read(ctx, r.engine, Kind, name)
 		choice := inheritor.Choose()
@@ -130,12 +130,12 @@ func (r reader) inheritedBuilds(ctx context.Context) (digests map[string]string,
 		}
 
 		digests[name] = choice.Digest
-		// Held is the reason why the latest build is not used. For this reason, the hint about `version` doesn't apply.
-		if choice.Held == follow.AwaitsRunningBuild {
+		// HoldReason is the reason why the latest build is not used. For this reason, the hint about `version` doesn't apply.
+		if choice.HoldReason == follow.AwaitsRunningBuild {
 			versionHint = ""
 		}
-		if choice.Held != "" {
-			held.Add(inheritor.Warning(name, choice.Held+versionHint))
+		if choice.HoldReason != "" {
+			held.Add(inheritor.Warning(name, choice.HoldReason+versionHint))
 		}
 	}
 	return digests, held, nil

@@ -46,7 +46,7 @@ func readArguments(ctx context.Context, m *model, project string) (stack.Argumen
 		Secrets: map[string]string{}, SecretsVersion: m.SecretsVersion.ValueInt64(), Overrides: map[string]stack.Override{},
 		Network: m.network(project), Node: m.Node.ValueString(), StoragePool: m.StoragePool.ValueString(),
 		OnFailure: plan.OnFailure(m.OnFailure.ValueString()), RestorePoint: m.RestorePoint.ValueString(),
-		FollowTags: m.FollowTags.ValueBool(), Follow: follow.Policy{Retry: m.FollowRetry.ValueString(), OfStack: true},
+		FollowTags: m.FollowTags.ValueBool(), Follow: follow.Policy{Retry: m.FollowRetry.ValueString(), IsStack: true},
 	}
 	d.Follow.MinAge = d.MinAge(m.MinAge, "follow_tags", m.FollowTags)
 

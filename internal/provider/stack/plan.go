@@ -171,7 +171,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 func (r *Resource) computeChange(d *stack.Draft, state *model, memory stack.Memory, edited bool) stack.Change {
 	d.Drained = r.Connection.Drained
 	d.Replaced = r.WasReplaced(d.Input.Name)
-	d.Follow.OnlyTroubles = r.Connection.ChecksHealth // a plan that checks health should not report that a new build is waiting for min_age
+	d.Follow.IsNightlyCheck = r.Connection.ChecksHealth // a plan that checks health should not report that a new build is waiting for min_age
 	prior := state.prior()
 	if prior != nil {
 		prior.Edited = edited

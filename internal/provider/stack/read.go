@@ -157,7 +157,7 @@ func (r *Resource) withCluster(ctx context.Context, m *model, d *stack.Draft, me
 // refreshTags implements follow_tags. It queries the registries for the builds that the services' image tags point to now, and records them in
 // o.memory for the plan. Records of images that are no longer followed are deleted.
 func (o *stackWorkload) refreshTags(ctx context.Context) diag.Diagnostics {
-	policy := follow.Policy{MinAge: argument.ParseInterval(o.state.MinAge.ValueString()), OnlyTroubles: o.Connection.ChecksHealth}
+	policy := follow.Policy{MinAge: argument.ParseInterval(o.state.MinAge.ValueString()), IsNightlyCheck: o.Connection.ChecksHealth}
 	now := o.Connection.Reader.Clock.Now()
 
 	var warnings app.Warnings
@@ -177,8 +177,8 @@ func (o *stackWorkload) refreshTags(ctx context.Context) diag.Diagnostics {
 		if err := record.Refresh(ctx, source, runningDigest, runningFingerprint); err != nil {
 			warnings = append(warnings, o.TagCheckWarning(s.Image, source, err))
 		}
-		record.Recall(first, o.state.FollowRetry.ValueString()) // after an import or a restore, only the instance knows which build was rolled back
-		record.Track(ctx, source, policy, now, first)           // updates the list of new builds that wait to reach min_age
+		record.RecallRejected(first, o.state.FollowRetry.ValueString()) // after an import or a restore, only the instance knows which build was rolled back
+		record.Track(ctx, source, policy, now, first)                   // updates the list of new builds that wait to reach min_age
 	}
 
 	maps.DeleteFunc(records, func(image string, _ *follow.Record) bool { return !queried[image] })

@@ -97,7 +97,7 @@ func (o *opened) Goal(ctx context.Context, written tfsdk.Config) (operation.Goal
 		var more diag.Diagnostics
 		o.tag, more = loadTagRecord(ctx, o.private, d, o.before)
 		diags.Append(more...)
-		o.tag.Retry(d.tags.Retry)
+		o.tag.ApplyRetry(d.tags.Retry)
 		d.expectDigest(o.tag, o.next.Shared().ImageDigest.ValueString())
 		d.keepRunningVersion(o.tag, o.next.Shared().ImageDigest.ValueString(), o.seen)
 	}

@@ -88,13 +88,13 @@ func (r *Resource) refreshTag(
 	}
 
 	// A plan that runs the health checks should only report problems, and not that a build is waiting for min_age.
-	d.tags.OnlyTroubles = r.Connection.ChecksHealth
+	d.tags.IsNightlyCheck = r.Connection.ChecksHealth
 	// After an import or a restore, only the instance knows which build was rolled back.
-	record.Recall(observed.First(), d.tags.Retry)
+	record.RecallRejected(observed.First(), d.tags.Retry)
 	// Update the list of new builds that wait to reach min_age.
 	record.Track(ctx, source, d.tags, r.Connection.Reader.Clock.Now(), observed.First())
 
-	c.ImageDigest, c.ImageVersion = outcome.Text(record.Present.Digest), outcome.Text(record.Present.Version)
+	c.ImageDigest, c.ImageVersion = outcome.Text(record.Running.Digest), outcome.Text(record.Running.Version)
 	return append(diags, saveTagRecord(ctx, to, record)...)
 }
 
@@ -110,8 +110,8 @@ func (d *Draft) expectDigest(record follow.Record, digest string) {
 // keepRunningVersion makes the instances keep their recorded version if they keep their build. The user sets the argument "version" to accept a new build,
 // so the argument is ignored until the workload gets that build. digest identifies the build that the workload has after this apply.
 func (d *Draft) keepRunningVersion(record follow.Record, digest string, observed inventory.App) {
-	keepsBuild := digest != "" && digest == record.Present.Digest
-	if i := observed.First(); i != nil && keepsBuild && record.Awaits(d.Want.App.Version) {
+	keepsBuild := digest != "" && digest == record.Running.Digest
+	if i := observed.First(); i != nil && keepsBuild && record.IsOtherVersion(d.Want.App.Version) {
 		d.Want.App.Version = i.Tags.Version
 	}
 }
@@ -133,10 +133,10 @@ func (r *Resource) recordTagAfterApply(
 	}
 	digest := c.ImageDigest.ValueString()
 	if source, ok := follow.SourceOf(r.Connection.Reader, d.Want.App.Image, d.Renderer); ok {
-		record.Runs(ctx, source, digest) // sets record.Present
+		record.SetRunning(ctx, source, digest) // sets record.Present
 	}
 	if c.ImageVersion.IsUnknown() {
-		c.ImageVersion = outcome.Text(record.Present.Version)
+		c.ImageVersion = outcome.Text(record.Running.Version)
 	}
 
 	runsOtherBuild := func(i *inventory.Instance) bool { return i.Tags.Digest != digest }

@@ -60,7 +60,7 @@ func (p *Planning) decideImage(c *Common) {
 	case build.Digest == "" && (p.CreatesInstance() || c.ImageFingerprint.IsUnknown()): // only the apply can resolve the digest
 	case build.Digest == state.ImageDigest.ValueString():
 		c.ImageDigest, c.ImageVersion = state.ImageDigest, state.ImageVersion
-	case build.Content == "": // the image could not be read from the registry, so the version stays unknown until the apply
+	case build.ContentHash == "": // the image could not be read from the registry, so the version stays unknown until the apply
 		c.ImageDigest = outcome.Text(build.Digest)
 	default:
 		c.ImageDigest, c.ImageVersion = outcome.Text(build.Digest), outcome.Text(build.Version)
@@ -79,10 +79,10 @@ func (p *Planning) runningBuild() follow.Build {
 
 	// Prefer the newest instance that already has the desired configuration, because an interrupted update may have got further than the state says.
 	if i := record.Newest(p.seen, p.rendered, d.hasData(record)); i != nil && i.Tags.Digest != "" {
-		return record.Known(i.Tags.Digest)
+		return record.KnownBuild(i.Tags.Digest)
 	}
 	if d.Want.HasImage(state.Image.ValueString()) {
-		return record.Known(state.ImageDigest.ValueString())
+		return record.KnownBuild(state.ImageDigest.ValueString())
 	}
 	return follow.Build{}
 }
@@ -98,13 +98,13 @@ func (p *Planning) planRolloutForDigest(digest string) {
 func (p *Planning) followTag(present follow.Build) follow.Build {
 	p.planRolloutForDigest(present.Digest)
 	record := p.tag.record
-	record.Present = present
+	record.Running = present
 	// A plan that runs the health checks should only report problems, and not that a build is waiting for min_age.
-	p.Draft.tags.OnlyTroubles = p.Connection.Known() && p.Connection.ChecksHealth
+	p.Draft.tags.IsNightlyCheck = p.Connection.Known() && p.Connection.ChecksHealth
 
 	// Decide returns one decision for each image, and calls tryUpdate if the tag has moved.
 	p.tag.decision = p.Draft.tags.Decide(map[string]follow.Record{p.Draft.Want.App.Image: record}, p.tryUpdate)[0]
-	if isHeldBack := p.tag.decision.Held != ""; p.tag.update != nil && !isHeldBack {
+	if isHeldBack := p.tag.decision.HoldReason != ""; p.tag.update != nil && !isHeldBack {
 		return p.tag.decision.Latest
 	}
 
@@ -129,10 +129,10 @@ func (p *Planning) tryUpdate(tag follow.Tag) string {
 	tagHasVersion := name.VersionFor(planWithoutUpdate.Versions) != ""
 	userChangedVersion := d.Want.App.Version != d.Want.Prior.Version
 	p.tag.update = &follow.Update{
-		From: cmp.Or(tag.Present.Version, record.Present.Version), To: tag.Latest.Version,
-		Tagged: tagHasVersion, Asked: userChangedVersion,
-		Data: d.mayConvertData(record, *p.Plan), Plan: *p.Plan, Without: planWithoutUpdate,
-		Database: record.Present.Contains(), NextDatabase: tag.Latest.Contains(), Written: d.Want.App.Version,
+		From: cmp.Or(tag.Running.Version, record.Running.Version), To: tag.Latest.Version,
+		TagHasVersion: tagHasVersion, IsArgChanged: userChangedVersion,
+		HasData: d.mayConvertData(record, *p.Plan), Plan: *p.Plan, OldImagePlan: planWithoutUpdate,
+		Database: record.Running.DatabaseOrZero(), NextDatabase: tag.Latest.DatabaseOrZero(), VersionArg: d.Want.App.Version,
 	}
 	return p.tag.update.HoldReason()
 }
@@ -162,18 +162,18 @@ func (p *Planning) withKnownVersion() plan.Plan {
 
 // warnOfHeldUpdate returns a warning if the tag has a new build, but the update is held back.
 func (p *Planning) warnOfHeldUpdate() diag.Diagnostics {
-	if p.tag.decision.Held == "" {
+	if p.tag.decision.HoldReason == "" {
 		return nil
 	}
 	a := p.Draft.Want.App
 	return diag.Diagnostics{diag.NewWarningDiagnostic(app.HeldTitle,
-		fmt.Sprintf("%s %q is not updated to %s of %q: %s", p.Noun, a.Name, p.tag.decision.Latest, a.Image, sentence.End(p.tag.decision.Held)))}
+		fmt.Sprintf("%s %q is not updated to %s of %q: %s", p.Noun, a.Name, p.tag.decision.Latest, a.Image, sentence.End(p.tag.decision.HoldReason)))}
 }
 
 // postponeTagErrors turns errors into a warning if the only reason for new instances is that the tag has moved. An error in this plan would also block the
 // changes to all other resources.
 func (p *Planning) postponeTagErrors(diags diag.Diagnostics) diag.Diagnostics {
-	onlyTagMoved := p.tag.update != nil && !p.tag.update.Without.Has(plan.Create, plan.Replace)
+	onlyTagMoved := p.tag.update != nil && !p.tag.update.OldImagePlan.Has(plan.Create, plan.Replace)
 	if !onlyTagMoved {
 		return diags
 	}

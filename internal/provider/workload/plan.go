@@ -99,7 +99,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		p.seen = seen
 		p.tag.record, diags = loadTagRecord(ctx, req.Private, p.Draft, p.PriorDraft)
 		resp.Diagnostics.Append(diags...)
-		p.tag.record.Retry(p.Draft.tags.Retry)
+		p.tag.record.ApplyRetry(p.Draft.tags.Retry)
 		p.checkVolumes()
 	}
 	if resp.Diagnostics.Append(p.Draft.Diagnostics()...); resp.Diagnostics.HasError() {
@@ -156,7 +156,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 func (p *Planning) review(ctx context.Context, looks bool) (diags diag.Diagnostics) {
 	if p.Plan != nil && !p.IsNew() {
 		diags.Append(p.warnOfHeldUpdate()...)
-		p.Warnings.Add(p.tag.decision.Later...)
+		p.Warnings.Add(p.tag.decision.AgeWarnings...)
 		p.warnOfStaleVersion()
 		diags.Append(p.troubles(ctx)...)
 		diags.Append(p.audit(ctx)...)

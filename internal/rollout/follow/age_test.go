@@ -33,7 +33,7 @@ func TestWhichBuildIsOldEnough(t *testing.T) {
 		{"a return to a waiting build", "abcbbbb", "aaaabbb", time.Time{}},
 		{"a build that comes again", "ababbbb", "aaaaaab", time.Time{}},
 	} {
-		record := Record{Present: Build{Digest: "a"}}
+		record := Record{Running: Build{Digest: "a"}}
 		runs := []byte(c.tag)
 		for n, build := range c.tag {
 			if build == '.' {
@@ -44,8 +44,8 @@ func TestWhichBuildIsOldEnough(t *testing.T) {
 			tag := threeDays.Decide(map[string]Record{"web": record}, noObjection)[0]
 			record.Advance(tag.Latest)
 			runs[n] = tag.Latest.Digest[0]
-			if record.Moved() != (len(tag.Later) > 0) {
-				t.Errorf("%s: on day %d, it warns %v", c.what, n+1, tag.Later)
+			if record.Moved() != (len(tag.AgeWarnings) > 0) {
+				t.Errorf("%s: on day %d, it warns %v", c.what, n+1, tag.AgeWarnings)
 			}
 		}
 		if string(runs) != c.runs {
@@ -56,15 +56,15 @@ func TestWhichBuildIsOldEnough(t *testing.T) {
 
 func TestBuildsOfOneReleaseHaveOneAge(t *testing.T) {
 	seen := func(version string, on, since int) PendingBuild {
-		return PendingBuild{Build: Build{Digest: fmt.Sprint(version, "@", on), Version: version}, Seen: day(on), Since: day(since)}
+		return PendingBuild{Build: Build{Digest: fmt.Sprint(version, "@", on), Version: version}, FirstSeen: day(on), AgeStart: day(since)}
 	}
 	record := func(version string, pending ...PendingBuild) Record {
-		return Record{Present: Build{Digest: "old", Version: version}, Latest: pending[len(pending)-1].Build, Pending: pending, Checked: day(10)}
+		return Record{Running: Build{Digest: "old", Version: version}, Latest: pending[len(pending)-1].Build, Pending: pending, CheckedAt: day(10)}
 	}
 	deleted := seen("2", 6, 6)
-	deleted.Gone = true
+	deleted.IsDeleted = true
 	deletedEarly := seen("2", 8, 8)
-	deletedEarly.Gone = true
+	deletedEarly.IsDeleted = true
 	server := record("1", seen("2", 6, 6), seen("3", 7, 7))
 	for what, c := range map[string]struct {
 		own, other  Record
@@ -83,22 +83,22 @@ func TestBuildsOfOneReleaseHaveOneAge(t *testing.T) {
 		"a build after a deleted one": {record("1", deleted, seen("3", 7, 7)), server, "3@7", ""},
 	} {
 		tag := threeDays.Decide(map[string]Record{"server": c.own, "worker": c.other}, noObjection)[0]
-		warnsRightly := strings.Contains(fmt.Sprint(tag.Later), c.warns) && (len(tag.Later) > 0) == (c.warns != "")
+		warnsRightly := strings.Contains(fmt.Sprint(tag.AgeWarnings), c.warns) && (len(tag.AgeWarnings) > 0) == (c.warns != "")
 		if tag.Latest.Digest != c.gets || !warnsRightly {
-			t.Errorf("%s: it gets %s, and warns %v", what, tag.Latest.Digest, tag.Later)
+			t.Errorf("%s: it gets %s, and warns %v", what, tag.Latest.Digest, tag.AgeWarnings)
 		}
 	}
 }
 
 func seenOn(n int, digest string) PendingBuild {
-	return PendingBuild{Build: Build{Digest: digest}, Seen: day(n), Since: day(n)}
+	return PendingBuild{Build: Build{Digest: digest}, FirstSeen: day(n), AgeStart: day(n)}
 }
 
 func TestWhatAPlanSaysOfAWaitingBuild(t *testing.T) {
 	const waits, undated, movedOn, apply = "waits for min_age", "its date may be false", "has moved on", "Apply this plan"
 	dated := seenOn(9, "b")
-	dated.Since = day(8)
-	nightly := Policy{MinAge: threeDays.MinAge, OnlyTroubles: true}
+	dated.AgeStart = day(8)
+	nightly := Policy{MinAge: threeDays.MinAge, IsNightlyCheck: true}
 	for what, c := range map[string]struct {
 		policy  Policy
 		pending []PendingBuild
@@ -109,8 +109,8 @@ func TestWhatAPlanSaysOfAWaitingBuild(t *testing.T) {
 		"a successor from today": {threeDays, []PendingBuild{dated, seenOn(10, "c")}, waits + movedOn + apply},
 		"the nightly job":        {nightly, []PendingBuild{dated}, ""},
 	} {
-		record := Record{Present: Build{Digest: "a"}, Latest: c.pending[len(c.pending)-1].Build, Pending: c.pending, Checked: day(10)}
-		warnings := fmt.Sprint(c.policy.Decide(map[string]Record{"web": record}, noObjection)[0].Later)
+		record := Record{Running: Build{Digest: "a"}, Latest: c.pending[len(c.pending)-1].Build, Pending: c.pending, CheckedAt: day(10)}
+		warnings := fmt.Sprint(c.policy.Decide(map[string]Record{"web": record}, noObjection)[0].AgeWarnings)
 		for _, part := range []string{waits, undated, movedOn, apply} {
 			if want := strings.Contains(c.says, part); strings.Contains(warnings, part) != want {
 				t.Errorf("%s: it warns %s, want %q: %t", what, warnings, part, want)
@@ -137,15 +137,15 @@ func TestWhatARefreshRecords(t *testing.T) {
 		{"a successor that may still wait for another image", "c", threeDays, []PendingBuild{seenOn(2, "b"), seenOn(5, "c")}, day(9), now, "bc"},
 		{"a successor of twice the age", "c", threeDays, []PendingBuild{seenOn(2, "b"), seenOn(4, "c")}, day(9), now, "c"},
 	} {
-		record := Record{Present: Build{Digest: "a"}, Latest: Build{Digest: c.latest}, Pending: c.pending, Checked: c.before}
+		record := Record{Running: Build{Digest: "a"}, Latest: Build{Digest: c.latest}, Pending: c.pending, CheckedAt: c.before}
 		record.addPending(now, day(1), c.policy.MinAge)
 
 		var kept []string
 		for _, s := range record.Pending {
 			kept = append(kept, s.Digest)
 		}
-		if strings.Join(kept, "") != c.keeps || !record.Checked.Equal(c.after) {
-			t.Errorf("%s: it keeps %q, and its last check is %s", c.what, kept, record.Checked)
+		if strings.Join(kept, "") != c.keeps || !record.CheckedAt.Equal(c.after) {
+			t.Errorf("%s: it keeps %q, and its last check is %s", c.what, kept, record.CheckedAt)
 		}
 	}
 }
@@ -164,21 +164,21 @@ func TestWhatHoldsABuildOfAgeBack(t *testing.T) {
 		{what: "an objection comes first", latest: "c", objection: "major", unchecked: true, chosen: "b", held: "major"},
 		{what: "a silent registry offers no build", objection: "major", unchecked: true},
 	} {
-		record := Record{Present: Build{Digest: "a"}, Latest: Build{Digest: c.latest}, Pending: []PendingBuild{seenOn(2, "b"), seenOn(9, "c")}, Checked: day(10)}
+		record := Record{Running: Build{Digest: "a"}, Latest: Build{Digest: c.latest}, Pending: []PendingBuild{seenOn(2, "b"), seenOn(9, "c")}, CheckedAt: day(10)}
 		if c.rejected != "" {
 			record.Reject(c.rejected, "")
 		}
 
-		tag := threeDays.Decide(map[string]Record{"server": record, "worker": {Unchecked: c.unchecked}}, func(Tag) string { return c.objection })[0]
+		tag := threeDays.Decide(map[string]Record{"server": record, "worker": {CheckFailed: c.unchecked}}, func(Tag) string { return c.objection })[0]
 
-		if tag.Latest.Digest != c.chosen || (tag.Held == "") != (c.held == "") || !strings.Contains(tag.Held, c.held) {
-			t.Errorf("%s: it chooses %q, which is held by %q", c.what, tag.Latest.Digest, tag.Held)
+		if tag.Latest.Digest != c.chosen || (tag.HoldReason == "") != (c.held == "") || !strings.Contains(tag.HoldReason, c.held) {
+			t.Errorf("%s: it chooses %q, which is held by %q", c.what, tag.Latest.Digest, tag.HoldReason)
 		}
 	}
 }
 
 func TestNoBuildWaitsWithoutMinAge(t *testing.T) {
-	record := Record{Present: Build{Digest: "a"}, Latest: Build{Digest: "b"}}
+	record := Record{Running: Build{Digest: "a"}, Latest: Build{Digest: "b"}}
 	tag := Policy{}.Decide(map[string]Record{"web": record}, noObjection)[0]
 	if tag.Latest.Digest != "b" {
 		t.Errorf("it gets %s", tag.Latest.Digest)
@@ -186,7 +186,7 @@ func TestNoBuildWaitsWithoutMinAge(t *testing.T) {
 }
 
 func TestNoBuildStaysPendingAfterAnUnknownOne(t *testing.T) {
-	record := Record{Present: Build{Digest: "a"}, Pending: []PendingBuild{{Build: Build{Digest: "b"}}}}
+	record := Record{Running: Build{Digest: "a"}, Pending: []PendingBuild{{Build: Build{Digest: "b"}}}}
 	record.Advance(Build{Digest: "c"})
 	if len(record.Pending) > 0 {
 		t.Errorf("it could return to %v", record.Pending)

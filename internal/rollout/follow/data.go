@@ -18,15 +18,15 @@ import (
 
 // HasData reports whether an App, or a service of a stack, can write to anything that outlives its instances.
 func (r *Record) HasData(a renderer.App) bool {
-	return len(a.Volumes) > 0 || WritesOutside(a) || r.DataDevice
+	return len(a.Volumes) > 0 || WritesOutside(a) || r.HasDataDevice
 }
 
-// RecordDevices sets r.DataDevice from the devices of the App's instances. The result is stored because only the server knows the devices that come from
+// RecordDevices sets r.HasDataDevice from the devices of the App's instances. The result is stored because only the server knows the devices that come from
 // profiles, and the plan must decide without querying the server.
 func (r *Record) RecordDevices(seen inventory.App) {
-	r.DataDevice = false
+	r.HasDataDevice = false
 	for _, i := range seen.Instances() {
-		r.DataDevice = r.DataDevice || app.HoldsData(i.Devices)
+		r.HasDataDevice = r.HasDataDevice || app.HoldsData(i.Devices)
 	}
 }
 

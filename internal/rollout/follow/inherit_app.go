@@ -49,7 +49,7 @@ func Inherit(ctx context.Context, e *rollout.Engine, want *plan.Request, awaitsB
 	}
 
 	class, _ := plan.ClassOf(kind, want.App)
-	inheritor := Inheritor{Last: last, Follows: want.FollowTag, Written: want.App.Version}
+	inheritor := Inheritor{Last: last, FollowsTag: want.FollowTag, VersionArg: want.App.Version}
 	inheritor.Plan = plan.Plan{Versions: kind.Type().Versions, Class: class}
 	inheritor.SameName = inheritor.Last.Image != "" && want.HasImage(inheritor.Last.Image)
 	inheritor.Read(ctx, e, kind, want.App.Image)
@@ -59,10 +59,10 @@ func Inherit(ctx context.Context, e *rollout.Engine, want *plan.Request, awaitsB
 		return nil, fmt.Errorf("%w: %s. %s", inventory.ErrRefused, choice.Refusal, history.howToStartEmpty())
 	}
 	want.Expected.Digest = choice.Digest
-	if choice.Held == "" {
+	if choice.HoldReason == "" {
 		return nil, nil
 	}
-	return app.Warnings{inheritor.Warning(want.App.Image, choice.Held)}, nil
+	return app.Warnings{inheritor.Warning(want.App.Image, choice.HoldReason)}, nil
 }
 
 // mayStartOnData reports whether a request creates a replica that could find existing data. want.Prior describes the App in Terraform's state, and

@@ -21,17 +21,17 @@ import (
 // Inheritor is a workload that has no instances, and that starts on the data of earlier instances. Fill in the first group of fields, and then call Read
 // and Choose.
 type Inheritor struct {
-	Last     plan.Build // the build that last ran on the data
-	Tried    bool       // Last was never promoted, so it is not a safe build to roll back to
-	SameName bool       // the configured image has the same name as the image of Last
-	Follows  bool       // follow_tag is set
-	Written  string     // the `version` argument
-	Plan     plan.Plan  // only the fields Versions and Class are used
+	Last          plan.Build // the build that last ran on the data
+	NeverPromoted bool       // Last was never promoted, so it is not a safe build to roll back to
+	SameName      bool       // the configured image has the same name as the image of Last
+	FollowsTag    bool       // follow_tag is set
+	VersionArg    string     // the `version` argument
+	Plan          plan.Plan  // only the fields Versions and Class are used
 
 	// Read sets the remaining fields. Before is the registry's description of Last, and Next is the build that the configured image name points to now.
 	// A build that could not be read has no Content.
-	Before, Next Build
-	Gone         bool // the registry no longer has Last
+	LastInRegistry, Next Build
+	IsLastGone           bool // the registry no longer has Last
 }
 
 // Read fetches the last build from the registry, and the build that the image name points to now.
@@ -47,25 +47,25 @@ func (h *Inheritor) Read(ctx context.Context, e *rollout.Engine, kind renderer.R
 	const noDigest = ""
 	_ = record.Refresh(ctx, s, noDigest, h.Last.Fingerprint) // after an error, Next stays empty
 	h.Next = record.Latest
-	h.Before = record.Present
-	if h.Before.Digest != "" {
+	h.LastInRegistry = record.Running
+	if h.LastInRegistry.Digest != "" {
 		return
 	}
 
 	// The tag doesn't point to the last build, or could not be read, so look that build up by its digest.
-	h.Gone = h.Last.Digest == "" // without a digest, it can't be fetched any more
-	if !h.Gone {
+	h.IsLastGone = h.Last.Digest == "" // without a digest, it can't be fetched any more
+	if !h.IsLastGone {
 		var err error
-		h.Before, err = record.lookUpBuild(ctx, s, h.Last.Digest)
-		h.Gone = errors.Is(err, registry.ErrNotFound)
+		h.LastInRegistry, err = record.lookUpBuild(ctx, s, h.Last.Digest)
+		h.IsLastGone = errors.Is(err, registry.ErrNotFound)
 	}
 }
 
 // Choice is the build that an Inheritor starts with. The zero value means the build that the image name points to now.
 type Choice struct {
-	Digest  string // digest of the last build, if the workload stays on it
-	Held    string // why the workload stays on the last build although the tag has moved
-	Refusal string // why the Inheritor must not start
+	Digest     string // digest of the last build, if the workload stays on it
+	HoldReason string // why the workload stays on the last build although the tag has moved
+	Refusal    string // why the Inheritor must not start
 }
 
 // AwaitsRunningBuild is the value of Choice.Held if the update is allowed, and is only postponed until the last build runs again.
@@ -78,32 +78,32 @@ func (h Inheritor) Choose() Choice {
 		return Choice{Refusal: h.incompatibility()}
 	}
 	// If the tag could not be read, stay on the last build, provided that it still exists.
-	if h.Next.Digest == "" && h.Gone {
+	if h.Next.Digest == "" && h.IsLastGone {
 		return Choice{}
 	}
 	if h.Next.Digest == "" {
 		return Choice{Digest: h.Last.Digest}
 	}
-	if h.Next.isSameImage(h.Before) {
+	if h.Next.isSameImage(h.LastInRegistry) {
 		return Choice{}
 	}
 
 	// The tag has moved. If the update rules object, stay on the last build, or refuse if that build is gone.
 	objection := strings.TrimSuffix(h.asUpdate().HoldReason(), ".")
-	if h.Gone && objection != "" {
+	if h.IsLastGone && objection != "" {
 		const gone = "the registry no longer has the build that has last run on its data"
 		return Choice{Refusal: fmt.Sprintf("%s, and the image is now %s: %s", gone, h.Next, objection)}
 	}
 	if objection != "" {
-		return Choice{Digest: h.Last.Digest, Held: objection}
+		return Choice{Digest: h.Last.Digest, HoldReason: objection}
 	}
 
 	// The update is allowed. It is safer once the last build runs again, so postpone it, unless the user has asked for it with the `version` argument.
-	record := Record{Present: Build{Version: h.Last.Version}, Latest: h.Next}
-	userAccepted := record.Awaits(h.Written)
-	canRollBack := !h.Gone && !h.Tried
-	if h.Follows && canRollBack && !userAccepted {
-		return Choice{Digest: h.Last.Digest, Held: AwaitsRunningBuild}
+	record := Record{Running: Build{Version: h.Last.Version}, Latest: h.Next}
+	userAccepted := record.IsOtherVersion(h.VersionArg)
+	canRollBack := !h.IsLastGone && !h.NeverPromoted
+	if h.FollowsTag && canRollBack && !userAccepted {
+		return Choice{Digest: h.Last.Digest, HoldReason: AwaitsRunningBuild}
 	}
 	return Choice{}
 }
@@ -111,22 +111,22 @@ func (h Inheritor) Choose() Choice {
 // Warning tells the user why the named image starts with its last build instead of the latest one.
 func (h Inheritor) Warning(name, why string) app.Warning {
 	return app.Warningf(app.HeldTitle, "%q starts as %s, which has last run on the data. It is not updated to %s: %s.",
-		name, h.Before, h.Next, why)
+		name, h.LastInRegistry, h.Next, why)
 }
 
 // asUpdate describes the step from the last build to the next one as an Update, so that the update rules can be applied.
 func (h Inheritor) asUpdate() Update {
-	p := plan.Plan{Versions: h.Plan.Versions, Class: h.Plan.Class, To: h.Written}
+	p := plan.Plan{Versions: h.Plan.Versions, Class: h.Plan.Class, To: h.VersionArg}
 	return Update{
-		From: cmp.Or(h.Before.Version, h.Last.Version), To: h.Next.Version, Tagged: h.Written != "", Data: true, Plan: p, Without: p,
-		Database: h.Before.Contains(), NextDatabase: h.Next.Contains(), Written: h.Written,
+		From: cmp.Or(h.LastInRegistry.Version, h.Last.Version), To: h.Next.Version, TagHasVersion: h.VersionArg != "", HasData: true, Plan: p, OldImagePlan: p,
+		Database: h.LastInRegistry.DatabaseOrZero(), NextDatabase: h.Next.DatabaseOrZero(), VersionArg: h.VersionArg,
 	}
 }
 
 // incompatibility returns the reason why a different image that the user has configured can't use the data, or "" if it can.
 func (h Inheritor) incompatibility() string {
 	u := h.asUpdate()
-	to := cmp.Or(h.Written, u.To)
+	to := cmp.Or(h.VersionArg, u.To)
 	step := version.CheckStep(u.Plan.Versions, u.From, to)
 	if !step.Allowed {
 		return fmt.Sprintf("its data is from version %s, and can't be used by version %s: %s", u.From, to, strings.TrimSuffix(step.Refusal(), "."))
@@ -137,5 +137,5 @@ func (h Inheritor) incompatibility() string {
 	if u.Plan.Versions != nil { // the App type has a version policy, which takes precedence over the generic database rules
 		return ""
 	}
-	return u.Database.Refusal(u.NextDatabase, h.Written, fmt.Sprintf("`version` to %q", u.NextDatabase.Version))
+	return u.Database.Refusal(u.NextDatabase, h.VersionArg, fmt.Sprintf("`version` to %q", u.NextDatabase.Version))
 }

@@ -17,9 +17,9 @@ import (
 // PendingBuild is a build that a refresh has found at the tag, and that the workload doesn't run yet.
 type PendingBuild struct {
 	Build
-	Seen  time.Time `json:"seen"`           // time of the first refresh that found the build
-	Since time.Time `json:"since"`          // time from which the build's age counts
-	Gone  bool      `json:"gone,omitempty"` // the registry has deleted the build
+	FirstSeen time.Time `json:"seen"`           // time of the first refresh that found the build
+	AgeStart  time.Time `json:"since"`          // time from which the build's age counts
+	IsDeleted bool      `json:"gone,omitempty"` // the registry has deleted the build
 }
 
 // maxNightlyJobDuration is the longest time that the nightly update job may take from its apply to its final plan.
@@ -38,19 +38,19 @@ func (r *Record) Track(ctx context.Context, s Source, p Policy, now time.Time, r
 		installed = running.Created
 	}
 
-	previousCheck := r.Checked
+	previousCheck := r.CheckedAt
 	r.addPending(now, installed, p.MinAge)
 	// The nightly update job applies, and then plans once more to verify that nothing is left to do. For that plan, keep the time of the apply, so that a
 	// build that has become old enough in between doesn't show up as a missed update.
-	if p.OnlyTroubles && now.Sub(previousCheck) < maxNightlyJobDuration {
-		r.Checked = previousCheck
+	if p.IsNightlyCheck && now.Sub(previousCheck) < maxNightlyJobDuration {
+		r.CheckedAt = previousCheck
 	}
 
 	// Registries may delete a build once the tag has moved on, so check that the older pending builds still exist.
 	for n := range len(r.Pending) - 1 {
 		s.Name.Reference = r.Pending[n].Digest
 		_, err := s.engine.Registry.Digest(ctx, s.Name)
-		r.Pending[n].Gone = errors.Is(err, registry.ErrNotFound)
+		r.Pending[n].IsDeleted = errors.Is(err, registry.ErrNotFound)
 	}
 }
 
@@ -59,29 +59,29 @@ func (r *Record) Track(ctx context.Context, s Source, p Policy, now time.Time, r
 func (r *Record) addPending(now, installed time.Time, minAge time.Duration) {
 	if !r.Moved() {
 		r.Pending = nil
-		if minAge > 0 && now.Sub(r.Checked) > time.Hour { // at most hourly, because every new value changes the Terraform state
-			r.Checked = now
+		if minAge > 0 && now.Sub(r.CheckedAt) > time.Hour { // at most hourly, because every new value changes the Terraform state
+			r.CheckedAt = now
 		}
 		return
 	}
 
-	found := PendingBuild{Build: r.Latest, Seen: now, Since: ageStart(r.Latest.Created, cmp.Or(r.Checked, installed), now)}
+	found := PendingBuild{Build: r.Latest, FirstSeen: now, AgeStart: ageStart(r.Latest.Created, cmp.Or(r.CheckedAt, installed), now)}
 	if at := r.pendingIndex(r.Latest); at >= 0 {
-		found.Seen = r.Pending[at].Seen
-		found.Since = r.Pending[at].Since
+		found.FirstSeen = r.Pending[at].FirstSeen
+		found.AgeStart = r.Pending[at].AgeStart
 		r.Pending = r.Pending[:at]
 	}
 	r.Pending = append(r.Pending, found)
 
 	// Plans use Checked as the current time. Without min_age they don't need it, so it gets a value that doesn't change with every refresh.
-	r.Checked = found.Seen
+	r.CheckedAt = found.FirstSeen
 	if minAge > 0 {
-		r.Checked = now
+		r.CheckedAt = now
 	}
 
 	// Drop a build once its successor has been known for twice minAge. A single minAge is not enough, because the successor may also have to wait for
 	// another image of the same release.
-	for len(r.Pending) > 1 && now.Sub(r.Pending[1].Seen)/2 >= minAge {
+	for len(r.Pending) > 1 && now.Sub(r.Pending[1].FirstSeen)/2 >= minAge {
 		r.Pending = r.Pending[1:]
 	}
 }
@@ -99,10 +99,10 @@ func ageStart(created, lastCheck, now time.Time) time.Time {
 func (r *Record) Advance(to Build) {
 	if at := r.pendingIndex(to); at >= 0 {
 		r.Pending = r.Pending[at+1:]
-	} else if !to.isSameImage(r.Present) {
+	} else if !to.isSameImage(r.Running) {
 		r.Pending = nil
 	}
-	r.Present = to
+	r.Running = to
 }
 
 // pendingIndex returns the position of a build in Pending, or -1.

@@ -16,17 +16,17 @@ import (
 
 // Record is what the provider remembers about one followed tag between runs. It is stored in Terraform's private state.
 type Record struct {
-	Present  Build      `json:"present"`            // the build that the workload runs; zero if unknown
+	Running  Build      `json:"present"`            // the build that the workload runs; zero if unknown
 	Latest   Build      `json:"latest"`             // the tag's build at the last refresh; zero if it could not be read
 	Rejected *Rejection `json:"rejected,omitempty"` // the last build that was rolled back
-	// DataDevice is set if an instance has a device with persistent data, including a device from a profile.
-	DataDevice bool `json:"data_device,omitempty"`
-	// Unchecked is set if the tag may have moved, but the last refresh could not read it.
-	Unchecked bool `json:"unchecked,omitempty"`
+	// HasDataDevice is set if an instance has a device with persistent data, including a device from a profile.
+	HasDataDevice bool `json:"data_device,omitempty"`
+	// CheckFailed is set if the tag may have moved, but the last refresh could not read it.
+	CheckFailed bool `json:"unchecked,omitempty"`
 	// Pending lists the builds that the tag has pointed to after Present, oldest first.
 	Pending []PendingBuild `json:"pending,omitempty"`
-	// Checked is when the tag was read. Plans use it as the current time, so that repeated plans give the same result.
-	Checked time.Time `json:"checked,omitzero"`
+	// CheckedAt is when the tag was read. Plans use it as the current time, so that repeated plans give the same result.
+	CheckedAt time.Time `json:"checked,omitzero"`
 }
 
 // Rejection is a build that was rolled back.
@@ -44,7 +44,7 @@ func (r *Record) Refresh(ctx context.Context, s Source, runningDigest, fingerpri
 		found, err = r.lookUpBuild(ctx, s, latestDigest)
 	}
 	r.Latest = found
-	r.Unchecked = err != nil && !errors.Is(err, registry.ErrNotFound)
+	r.CheckFailed = err != nil && !errors.Is(err, registry.ErrNotFound)
 	if err != nil {
 		r.Latest = Build{}
 	}
@@ -55,12 +55,12 @@ func (r *Record) Refresh(ctx context.Context, s Source, runningDigest, fingerpri
 			runningDigest = latestDigest
 		}
 	}
-	r.Runs(ctx, s, runningDigest)
+	r.SetRunning(ctx, s, runningDigest)
 	return err
 }
 
-// Runs records that the workload runs the build with the given digest.
-func (r *Record) Runs(ctx context.Context, s Source, digest string) {
+// SetRunning records that the workload runs the build with the given digest.
+func (r *Record) SetRunning(ctx context.Context, s Source, digest string) {
 	present := Build{}
 	if digest != "" {
 		present, _ = r.lookUpBuild(ctx, s, digest) // registries delete builds that have lost their tag; the version is then unknown
@@ -70,7 +70,7 @@ func (r *Record) Runs(ctx context.Context, s Source, digest string) {
 
 // lookUpBuild returns the build with the given digest. It queries the registry only if the Record lacks complete information about that build.
 func (r *Record) lookUpBuild(ctx context.Context, s Source, digest string) (Build, error) {
-	known := r.Known(digest)
+	known := r.KnownBuild(digest)
 	lacksVersion := known.Version == "" && r.Latest.Version != "" // an earlier provider release may have understood fewer version labels
 	wasFullyRead := known.Database != nil                         // reading a build always sets Database, even if the image has none
 	if wasFullyRead && !lacksVersion {
@@ -78,15 +78,15 @@ func (r *Record) lookUpBuild(ctx context.Context, s Source, digest string) (Buil
 	}
 
 	found, err := s.fetchBuild(ctx, digest)
-	if err != nil && known.Content != "" { // incomplete information from an earlier read is better than none
+	if err != nil && known.ContentHash != "" { // incomplete information from an earlier read is better than none
 		return known, nil
 	}
 	return found, err
 }
 
-// Known returns the recorded build with the given digest. If there is none, only the Digest of the result is set.
-func (r *Record) Known(digest string) Build {
-	for _, b := range []Build{r.Latest, r.Present} {
+// KnownBuild returns the recorded build with the given digest. If there is none, only the Digest of the result is set.
+func (r *Record) KnownBuild(digest string) Build {
+	for _, b := range []Build{r.Latest, r.Running} {
 		if b.Digest == digest {
 			return b
 		}
@@ -99,19 +99,19 @@ func (r *Record) Known(digest string) Build {
 
 // Reject records that the update to a digest was rolled back, so that it is not tried again. retry is the current value of follow_tag_retry.
 func (r *Record) Reject(digest, retry string) {
-	r.Rejected = &Rejection{r.Known(digest), retry}
+	r.Rejected = &Rejection{r.KnownBuild(digest), retry}
 	r.Pending = r.Pending[max(0, r.pendingIndex(r.Rejected.Build)):] // drop the older pending builds, which may have failed too
 }
 
-// Recall recovers the rejected build from an instance's tags if the Record has never been refreshed, as is the case after a restore or an import.
-func (r *Record) Recall(i *inventory.Instance, retry string) {
-	if i != nil && i.Config[app.KeyRejected] != "" && r.Checked.IsZero() && r.Rejected == nil {
+// RecallRejected recovers the rejected build from an instance's tags if the Record has never been refreshed, as is the case after a restore or an import.
+func (r *Record) RecallRejected(i *inventory.Instance, retry string) {
+	if i != nil && i.Config[app.KeyRejected] != "" && r.CheckedAt.IsZero() && r.Rejected == nil {
 		r.Reject(i.Config[app.KeyRejected], retry)
 	}
 }
 
-// Retry clears the rejection if follow_tag_retry has been set to a new value.
-func (r *Record) Retry(retry string) {
+// ApplyRetry clears the rejection if follow_tag_retry has been set to a new value.
+func (r *Record) ApplyRetry(retry string) {
 	if r.Rejected != nil && retry != "" && retry != r.Rejected.Retry {
 		r.Rejected = nil
 	}

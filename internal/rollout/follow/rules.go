@@ -21,23 +21,23 @@ import (
 // Policy holds the settings with which a workload follows its tags.
 type Policy struct {
 	Retry   string        // the follow_tag_retry argument
-	OfStack bool          // the workload is a stack, whose arguments have different names in messages
+	IsStack bool          // the workload is a stack, whose arguments have different names in messages
 	MinAge  time.Duration // the min_age argument
-	// OnlyTroubles suppresses the warning that a build is waiting for MinAge. It is meant for the nightly update job, which reports every warning of its
+	// IsNightlyCheck suppresses the warning that a build is waiting for MinAge. It is meant for the nightly update job, which reports every warning of its
 	// final plan.
-	OnlyTroubles bool
+	IsNightlyCheck bool
 }
 
 // Tag is the decision about the tag of one image. In the embedded Record, Latest is replaced by the newest build that is old enough.
 type Tag struct {
 	Record
-	Image string
-	Held  string       // why the workload is not updated to Latest; empty if nothing holds it back
-	Later app.Warnings // warnings about the builds that are newer than Latest
+	Image       string
+	HoldReason  string       // why the workload is not updated to Latest; empty if nothing holds it back
+	AgeWarnings app.Warnings // warnings about the builds that are newer than Latest
 }
 
 // Moved reports whether the tag points to a different image than the one that the workload runs.
-func (r *Record) Moved() bool { return r.Latest.Digest != "" && !r.Latest.isSameImage(r.Present) }
+func (r *Record) Moved() bool { return r.Latest.Digest != "" && !r.Latest.isSameImage(r.Running) }
 
 // latestIsRejected reports whether an update to the latest build has already been rolled back.
 func (r *Record) latestIsRejected() bool {
@@ -49,15 +49,15 @@ func (r *Record) latestIsRejected() bool {
 func (p Policy) Decide(records map[string]Record, objection func(Tag) string) (all []Tag) {
 	for _, image := range slices.Sorted(maps.Keys(records)) {
 		tag := Tag{Record: records[image], Image: image}
-		tag.Retry(p.Retry)
+		tag.ApplyRetry(p.Retry)
 		if p.MinAge > 0 && tag.Moved() && !tag.latestIsRejected() {
-			tag.Latest, tag.Later = p.newestEligible(tag, records)
+			tag.Latest, tag.AgeWarnings = p.newestEligible(tag, records)
 		}
 
 		if tag.latestIsRejected() {
-			tag.Held = p.whyRejected()
+			tag.HoldReason = p.whyRejected()
 		} else if tag.Moved() {
-			tag.Held = objection(tag)
+			tag.HoldReason = objection(tag)
 		}
 		all = append(all, tag)
 	}
@@ -65,8 +65,8 @@ func (p Policy) Decide(records map[string]Record, objection func(Tag) string) (a
 	// Images may depend on each other, so a second pass holds back the updates that must wait for another image.
 	firstPass := slices.Clone(all)
 	for n, tag := range firstPass {
-		if tag.Moved() && tag.Held == "" {
-			all[n].Held = tag.whyWaits(firstPass)
+		if tag.Moved() && tag.HoldReason == "" {
+			all[n].HoldReason = tag.whyWaits(firstPass)
 		}
 	}
 	return all
@@ -77,12 +77,12 @@ func (p Policy) Decide(records map[string]Record, objection func(Tag) string) (a
 func (t Tag) whyWaits(all []Tag) string {
 	for _, other := range all {
 		// An image with "@" in its name is pinned to a digest, so it can't have moved.
-		if other.Unchecked && !strings.Contains(other.Image, "@") {
+		if other.CheckFailed && !strings.Contains(other.Image, "@") {
 			return fmt.Sprintf("the tag of %q could not be checked, and the two may need the same release. Apply again when its registry answers", other.Image)
 		}
 
-		hasSameVersions := t.Present.Version == other.Present.Version && t.Latest.Version == other.Latest.Version
-		if other.Held != "" && hasSameVersions && t.Latest.Version != t.Present.Version {
+		hasSameVersions := t.Running.Version == other.Running.Version && t.Latest.Version == other.Latest.Version
+		if other.HoldReason != "" && hasSameVersions && t.Latest.Version != t.Running.Version {
 			return fmt.Sprintf("it waits for %q, which has the same versions and is held back", other.Image)
 		}
 	}
@@ -90,7 +90,7 @@ func (t Tag) whyWaits(all []Tag) string {
 }
 
 func (p Policy) whyRejected() string {
-	if p.OfStack {
+	if p.IsStack {
 		return "this build was rolled back. To try it again, set follow_tags_retry" + newValueAdvice
 	}
 	return "this build was rolled back or refused. To try it again, set follow_tag_retry" + newValueAdvice
@@ -100,15 +100,15 @@ const newValueAdvice = " to a new value, such as today's date."
 
 // Update describes the update from the running build to the latest build of a moved tag.
 type Update struct {
-	From, To string    // the versions that the old and the new image declare; empty if unknown
-	Tagged   bool      // the tag contains a version
-	Asked    bool      // the user has changed the `version` argument
-	Data     bool      // the workload has persistent data
-	Plan     plan.Plan // the plan with the new image
-	Without  plan.Plan // the plan with the running image
+	From, To      string    // the versions that the old and the new image declare; empty if unknown
+	TagHasVersion bool      // the tag contains a version
+	IsArgChanged  bool      // the user has changed the `version` argument
+	HasData       bool      // the workload has persistent data
+	Plan          plan.Plan // the plan with the new image
+	OldImagePlan  plan.Plan // the plan with the running image
 	// Database and NextDatabase describe the database software in the running image and in the new image.
 	Database, NextDatabase version.Database
-	Written                string // the `version` argument
+	VersionArg             string // the `version` argument
 }
 
 // HoldReason returns why the update must wait for the user, and what the user can do. It returns "" if the update may run unattended.
@@ -122,28 +122,28 @@ func (u Update) HoldReason() string {
 	plansUpgrade := p.Strategy == plan.MajorUpgrade
 	userAccepted := p.To != "" && version.SameMajor(p.Versions, p.To, u.To)
 	howToAccept := fmt.Sprintf("To update, read the release notes and set `version` to %q, or put that version into `image`", u.To)
-	databaseRefusal := u.Database.Refusal(u.NextDatabase, u.Written, fmt.Sprintf("`version` to %q", u.NextDatabase.Version))
+	databaseRefusal := u.Database.Refusal(u.NextDatabase, u.VersionArg, fmt.Sprintf("`version` to %q", u.NextDatabase.Version))
 
 	// p.Versions is the App type's version policy, or nil. Class.Peers means that the replicas form a cluster that replicates data.
 	switch {
-	case u.Asked && userAccepted && p.Strategy == plan.Refused:
+	case u.IsArgChanged && userAccepted && p.Strategy == plan.Refused:
 		return "" // let the plan fail, as it would for any other change that the user has made
 	case !step.Allowed: // the version policy forbids this change
 		return step.Refusal()
 	// The new image has a database version that can't open the data, so this case comes before the general advice to set `version`.
-	case u.Data && p.Versions == nil && databaseRefusal != "":
+	case u.HasData && p.Versions == nil && databaseRefusal != "":
 		return databaseRefusal
-	case u.To == "" && p.Class.Peers() && !u.Tagged: // a cluster would get an unknown version
+	case u.To == "" && p.Class.Peers() && !u.TagHasVersion: // a cluster would get an unknown version
 		return "the new image doesn't say which version it contains. Use a tag with a version"
-	case u.To != "" && u.Data && !userAccepted && from == "": // the major version may change
+	case u.To != "" && u.HasData && !userAccepted && from == "": // the major version may change
 		return "the running version is unknown, so this may be a major update. " + howToAccept
-	case u.Data && !userAccepted && !version.SameMajor(p.Versions, from, u.To):
+	case u.HasData && !userAccepted && !version.SameMajor(p.Versions, from, u.To):
 		return fmt.Sprintf("this is another major version than %s, and may convert the data. %s", from, howToAccept)
 	case step.Upgrade && !plansUpgrade: // the version policy demands a major upgrade, but the plan has none
 		return fmt.Sprintf("this requires a major upgrade. First set `version` to the running version %q and apply. Then set it to %q", from, u.To)
 	case p.Strategy == plan.Refused:
 		return p.Reason
-	case p.Class.Peers() && !plansUpgrade && u.Without.Has(plan.Replace): // other changes already replace the cluster's members
+	case p.Class.Peers() && !plansUpgrade && u.OldImagePlan.Has(plan.Replace): // other changes already replace the cluster's members
 		return "this App type can't change its image together with other changes. Apply again after this apply"
 	}
 	return ""
@@ -164,7 +164,7 @@ func (p Policy) RejectFailed(ctx context.Context, err error, r *Record, want pla
 	r.Reject(want.Expected.Digest, p.Retry)
 	argument := "follow_tag_retry"
 	consequence := fmt.Sprintf("The build %s is not tried again until the tag moves.", r.Rejected.Build)
-	if p.OfStack {
+	if p.IsStack {
 		argument = "follow_tags_retry"
 		consequence = fmt.Sprintf("The build %s of %s is not tried again until its tag moves, or %s changes.", r.Rejected.Build, want.App.Image, argument)
 	}

@@ -20,9 +20,9 @@ import (
 type Build struct {
 	Digest  string `json:"digest"`
 	Version string `json:"version,omitempty"` // empty if the image declares no version
-	// Content is a hash of the image for the server's architecture, or empty if the image could not be read. Digest alone can't show that two builds
+	// ContentHash is a hash of the image for the server's architecture, or empty if the image could not be read. Digest alone can't show that two builds
 	// differ, because it also changes if only the image for another architecture does.
-	Content string `json:"content,omitempty"`
+	ContentHash string `json:"content,omitempty"`
 	// Database is nil if the image could not be read, or if an earlier provider release has recorded the build.
 	Database *version.Database `json:"database,omitempty"`
 	Created  time.Time         `json:"created,omitzero"` // the creation date that the image claims
@@ -30,11 +30,11 @@ type Build struct {
 
 // isSameImage reports whether two builds are the same image for the server's architecture.
 func (b Build) isSameImage(other Build) bool {
-	return b.Digest == other.Digest || (b.Content != "" && b.Content == other.Content)
+	return b.Digest == other.Digest || (b.ContentHash != "" && b.ContentHash == other.ContentHash)
 }
 
-// Contains returns the database software in the image. It returns the zero value if there is none, or if that is unknown.
-func (b Build) Contains() version.Database { return *cmp.Or(b.Database, &version.Database{}) }
+// DatabaseOrZero returns the database software in the image. It returns the zero value if there is none, or if that is unknown.
+func (b Build) DatabaseOrZero() version.Database { return *cmp.Or(b.Database, &version.Database{}) }
 
 // String returns the version and the beginning of the digest.
 func (b Build) String() string {
@@ -82,7 +82,7 @@ func (s Source) fetchBuild(ctx context.Context, digest string) (Build, error) {
 	declared := image.Version(s.appType, s.Name.Repository, config)
 	return Build{
 		Digest: digest, Version: declared, Created: config.Created,
-		Content: fmt.Sprintf("%x", sha256.Sum256(text)), Database: new(version.DatabaseOf(config.Env)),
+		ContentHash: fmt.Sprintf("%x", sha256.Sum256(text)), Database: new(version.DatabaseOf(config.Env)),
 	}, err
 }
 

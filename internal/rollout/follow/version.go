@@ -18,10 +18,10 @@ import (
 
 // This file handles images whose name contains no version, such as "app:latest". Their version is known only from the metadata of each build.
 
-// Awaits reports whether the `version` argument, whose value is configured, refers to a build other than the running one. The user sets it that way to
+// IsOtherVersion reports whether the `version` argument, whose value is configured, refers to a build other than the running one. The user sets it that way to
 // accept an update, so the value must not be applied to the instances of the running build.
-func (r *Record) Awaits(configured string) bool {
-	if configured == "" || r.Present.hasVersion(configured) {
+func (r *Record) IsOtherVersion(configured string) bool {
+	if configured == "" || r.Running.hasVersion(configured) {
 		return false
 	}
 
@@ -29,7 +29,7 @@ func (r *Record) Awaits(configured string) bool {
 	isPending := slices.ContainsFunc(r.Pending, func(s PendingBuild) bool { return s.hasVersion(configured) })
 	isKnown := wasRejected || isPending || r.Latest.hasVersion(configured)
 	// A version that no known build has still means another build if its major version differs. nil stands for no App type's version policy.
-	return isKnown || !version.SameMajor(nil, configured, r.Present.Version)
+	return isKnown || !version.SameMajor(nil, configured, r.Running.Version)
 }
 
 // hasVersion reports whether text is the build's version or its leading components. For example, "1.2" matches 1.2.3, but not 1.20.
@@ -95,8 +95,8 @@ func implicitVersionProblems(ctx context.Context, e *rollout.Engine, a rollout.P
 	}
 
 	// App types with a version policy, and known databases, have their own version checks.
-	hasOwnRules := a.Plan.Versions != nil || build.Contains().Software != ""
-	update := Update{From: from, To: build.Version, Data: hasData, Plan: plan.Plan{To: a.Plan.To}}
+	hasOwnRules := a.Plan.Versions != nil || build.DatabaseOrZero().Software != ""
+	update := Update{From: from, To: build.Version, HasData: hasData, Plan: plan.Plan{To: a.Plan.To}}
 	if why := update.HoldReason(); why != "" && a.Want.FollowTag && !hasOwnRules {
 		if service := a.Want.App.Config[app.KeyService]; service != "" {
 			why += fmt.Sprintf(". In a stack, `version` is in overrides[%q]", service)
@@ -126,7 +126,7 @@ func mayConvertData(e *rollout.Engine, a rollout.Planned) bool {
 // databases, don't count.
 func lacksVersion(ctx context.Context, e *rollout.Engine, want plan.Request) bool {
 	build, isRead := readUnversionedBuild(ctx, e, want)
-	return isRead && !strings.Contains(want.App.Image, "@") && build.Version == "" && build.Contains().Software == ""
+	return isRead && !strings.Contains(want.App.Image, "@") && build.Version == "" && build.DatabaseOrZero().Software == ""
 }
 
 // readUnversionedBuild fetches the build of an image whose name contains no version. isRead is false if the name has a version, or if the image can't be
