@@ -21,7 +21,7 @@ import (
 // Of a replica, rep.Current is the old instance, or nil if there is none, and rep.next is the new instance with the state of its checks.
 
 func (r *run) healthGate() gate.Gate {
-	return gate.Gate{Checker: r.checker, Instances: r.instances, Turn: r.turn, Warn: r.warn}
+	return gate.Gate{Checker: r.checker, Instances: r.instances, Schedule: r.turn, Warn: r.warn}
 }
 
 // gateWarnings returns the plan's warnings about how the App's new instances will be checked. found is their image. It returns nothing for a

@@ -21,7 +21,7 @@ import (
 type Gate struct {
 	Checker   *health.Checker
 	Instances *instance.Client
-	Turn      *schedule.App // coordinates the start with the other Apps of the rollout
+	Schedule  *schedule.App // coordinates the start with the other Apps of the rollout
 	Warn      func(title, format string, args ...any)
 }
 
@@ -51,7 +51,7 @@ func (g Gate) Pass(ctx context.Context, target *health.Monitored, limits Limits)
 			g.Warn("Started again", "the program of %s exited before it was healthy, and became healthy at start number %d.", target.Name, starts)
 		}
 
-		isUpstreamPending := g.Turn.IsEarly()
+		isUpstreamPending := g.Schedule.IsEarly()
 		exitedAtStart := errors.Is(err, health.ErrExited) && !g.Checker.Proven(target) // it has never passed a real health check
 		mayRetry := isUpstreamPending || passage.Exits < limits.Retries
 		if !exitedAtStart || !mayRetry || !clock.Now().Before(limits.Deadline) {
@@ -59,12 +59,12 @@ func (g Gate) Pass(ctx context.Context, target *health.Monitored, limits Limits)
 		}
 
 		g.Instances.Log(ctx, target.Name+" has exited; start it again", app.IsStep())
-		g.Turn.RecordExit()
+		g.Schedule.RecordExit()
 		if isUpstreamPending {
 			limits.Deadline = g.awaitLooseUpstreams(ctx, limits)
 		} else {
 			passage.Exits++
-			g.Turn.AwaitNeighbours(ctx)
+			g.Schedule.AwaitNeighbours(ctx)
 		}
 
 		target.Restarted()
@@ -79,11 +79,11 @@ func (g Gate) Pass(ctx context.Context, target *health.Monitored, limits Limits)
 // time again afterwards.
 func (g Gate) awaitLooseUpstreams(ctx context.Context, limits Limits) time.Time {
 	if g.Checker.Work == nil {
-		g.Turn.AwaitLoose(ctx, limits.Deadline)
+		g.Schedule.AwaitLoose(ctx, limits.Deadline)
 		return limits.Deadline
 	}
 
-	g.Turn.AwaitLoose(ctx, limits.Deadline.Add(verdict.WritingLimit))
+	g.Schedule.AwaitLoose(ctx, limits.Deadline.Add(verdict.WritingLimit))
 	return g.Instances.Clock.Now().Add(limits.Limit)
 }
 
@@ -91,7 +91,7 @@ func (g Gate) awaitLooseUpstreams(ctx context.Context, limits Limits) time.Time 
 // be serving yet, so they wait for it to listen on a port.
 func (g Gate) RecordPass(target *health.Monitored) {
 	if !g.Checker.Checked(target) && target.Seen.Running() {
-		g.Turn.RecordUnchecked(target.Name)
+		g.Schedule.RecordUnchecked(target.Name)
 	}
 }
 
