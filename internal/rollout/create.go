@@ -204,7 +204,7 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 		Image: r.image, Containers: r.containers, Boot: r.site.Boot, Volumes: rep.volumes.All(), Upstreams: rep.upstreams, Term: r.termOf(r.appName),
 		Tags: map[string]string{app.KeyRun: r.id, app.KeyPending: r.group.rolloutID, app.KeyFound: rep.found.Name, app.KeyArguments: r.want.Arguments},
 	}
-	c.Tags[app.KeyPages] = rep.next.Pages.Text()
+	c.Tags[app.KeyPages] = rep.next.BaselinePages.Text()
 	c.Tags[listing.Key] = listing.WithClosed(r.want.Listing, r.want.ClosesRoutes)
 	c.Tags[app.KeyRestored] = r.plan.RestorePoint
 	c.Tags[app.KeyRejected] = r.rejectedTag(rep)

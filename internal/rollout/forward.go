@@ -142,7 +142,7 @@ func (r *run) continuePromoted() {
 		if old := leftovers[len(leftovers)-1]; old.Tags.Phase == app.Active && rep.Current.Config[app.KeyCommitted] == "" {
 			// The promoted instance becomes the replica's new instance, and the leftover its old one.
 			rep.next.Seen = rep.Current
-			rep.next.Run = rep.Current.Config[app.KeyRun]
+			rep.next.CreatedByRun = rep.Current.Config[app.KeyRun]
 			rep.next.Started = true
 			rep.Current = old
 			rep.planned.Current = old

@@ -48,7 +48,7 @@ func (r *run) awaitHealthy(ctx context.Context, rep *replica) error {
 	next, policy := &rep.next, r.want.Rollout
 	// Expect an Incus agent in the new instance, unless the old instance is running without one.
 	next.NeedsAgent = rep.Current != nil && (rep.Current.Agent || !rep.Current.Running())
-	next.Patience = r.want.Start.Patience // how long the checks may fail before the first one passes
+	next.StartupTimeout = r.want.Start.Patience // how long the checks may fail before the first one passes
 	// If neither the user nor the image defines a health check, the gate checks a guessed port. It gives up on that port after r.guessFor, if set.
 	if r.guessFor > 0 {
 		next.GuessUntil = r.Clock.Now().Add(r.guessFor)
@@ -70,7 +70,7 @@ func (r *run) awaitHealthy(ctx context.Context, rep *replica) error {
 		r.warn("Boot not confirmed", "virtual machine %s is running, but no Incus agent responded, so the provider can't check whether its image "+
 			"has booted. Set the argument health to check this.", rep.Instance)
 	}
-	if guessedPort := next.Unanswered; guessedPort != 0 && len(next.Pages.Working()) == 0 {
+	if guessedPort := next.GivenUpPort; guessedPort != 0 && len(next.BaselinePages.Working()) == 0 {
 		r.warn("Port is unused", "%s doesn't listen on port %d, so it counts as healthy because it keeps running. "+
 			"A version that runs but doesn't work is not rolled back. Give it a health check.", rep.Instance, guessedPort)
 	}

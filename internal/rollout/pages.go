@@ -169,10 +169,10 @@ func takeBaselines(lead *run, ctx context.Context) error {
 
 	var probes sync.WaitGroup
 	for _, r := range g.runs {
-		r.checker.Visitor.Limit = timeout                  // how long a page may keep failing
-		r.checker.Visitor.Turn = lead.checker.Visitor.Turn // one semaphore, so that the group probes one page at a time
+		r.checker.PageCheck.Limit = timeout                              // how long a page may keep failing
+		r.checker.PageCheck.Semaphore = lead.checker.PageCheck.Semaphore // one semaphore, so that the group probes one page at a time
 		for _, rep := range r.replicas {
-			probes.Go(func() { rep.next.Pages = r.baselineOf(ctx, rep, isPartlyDown(apps)) })
+			probes.Go(func() { rep.next.BaselinePages = r.baselineOf(ctx, rep, isPartlyDown(apps)) })
 		}
 	}
 	probes.Wait()

@@ -27,8 +27,8 @@ import (
 func (e *Engine) newPageProbeSettings(want plan.Request, seen inventory.App) health.PageSettings {
 	return health.PageSettings{
 		Dial: e.PageDial, Files: e.Incus, MinHealthy: want.Rollout.MinHealthyTime, Limit: want.Rollout.HealthyDeadline,
-		Turn: make(chan struct{}, 1), // a semaphore that allows one request at a time
-		Down: func(ctx context.Context, since time.Time) []string { return e.downBackends(ctx, want, seen, since) },
+		Semaphore:    make(chan struct{}, 1), // a semaphore that allows one request at a time
+		DownBackends: func(ctx context.Context, since time.Time) []string { return e.downBackends(ctx, want, seen, since) },
 	}
 }
 
@@ -53,7 +53,7 @@ func (e *Engine) downBackends(ctx context.Context, want plan.Request, seen inven
 // awaitKeptPages waits until the App's instances that are not replaced pass their page checks.
 func awaitKeptPages(r *run, ctx context.Context) error {
 	for _, rep := range r.replicas {
-		if rep.Creates() || !rep.next.Pages.HaveRequirements() {
+		if rep.Creates() || !rep.next.BaselinePages.HaveRequirements() {
 			continue
 		}
 		if err := r.awaitPagesOrRestart(ctx, rep); err != nil {
@@ -69,12 +69,12 @@ func (r *run) awaitPagesOrRestart(ctx context.Context, rep *replica) error {
 	await := func(mayRestart bool) error {
 		target := r.newCheckTarget(rep.next.App, rep.serving())
 		target.Seen = rep.serving()
-		target.Pages = rep.next.Pages
-		target.Visits = rep.next.Visits
+		target.BaselinePages = rep.next.BaselinePages
+		target.PageResults = rep.next.PageResults
 		target.MayRestart = mayRestart
 
 		err := r.checker.AwaitPages(ctx, target)
-		rep.next.Visits = target.Visits
+		rep.next.PageResults = target.PageResults
 		return err
 	}
 

@@ -40,8 +40,8 @@ func (r *run) recordPagesOf(ctx context.Context, rep *replica) {
 	final := r.withOpenPorts(ctx, r.asPlanned(), i, r.finalPages(ctx, rep)).Text()
 
 	// If this rollout has taken a baseline, it may have written that baseline to the tag after i.Config was read.
-	hasBaseline := rep.next.Pages != nil
-	if final == i.Config[app.KeyPages] && (!hasBaseline || final == rep.next.Pages.Text()) {
+	hasBaseline := rep.next.BaselinePages != nil
+	if final == i.Config[app.KeyPages] && (!hasBaseline || final == rep.next.BaselinePages.Text()) {
 		return
 	}
 
@@ -57,13 +57,13 @@ func (r *run) recordPagesOf(ctx context.Context, rep *replica) {
 // known responses instead of sending more requests.
 func (r *run) finalPages(ctx context.Context, rep *replica) (all page.Pages) {
 	i := rep.serving()
-	known := rep.next.Pages
+	known := rep.next.BaselinePages
 	if known == nil {
 		known = recordedPages(i)
 	}
 
 	for _, p := range r.pagesToProbe(r.asPlanned(), i, known) {
-		switch response := rep.next.Visits.Answers.On(p.Port); {
+		switch response := rep.next.PageResults.Answers.On(p.Port); {
 		case response.Port != 0: // the health gate has a response from this port
 			all = append(all, response)
 		case r.group.pageTimedOut:
@@ -78,7 +78,7 @@ func (r *run) finalPages(ctx context.Context, rep *replica) (all page.Pages) {
 
 // warnOfPages warns about pages that the health gate could not evaluate, and about changed responses that it has accepted.
 func (r *run) warnOfPages(ctx context.Context, rep *replica) {
-	results := rep.next.Visits
+	results := rep.next.PageResults
 	if len(results.Unjudged) > 0 { // failures that an unavailable backend may have caused
 		r.warn(health.NoPageTitle, "%s was judged without a page, because %s. Look at that page yourself.",
 			rep.next.Name, strings.Join(verdict.Texts(results.Unjudged), ", and "))

@@ -67,7 +67,7 @@ func (r *run) promote(ctx context.Context, rep *replica) error {
 	if rep.retried {
 		tags[app.KeyRetried] = "true"
 	}
-	if port := rep.next.Unanswered; port != 0 {
+	if port := rep.next.GivenUpPort; port != 0 {
 		tags[app.KeyUnanswered] = strconv.Itoa(port)
 	}
 	rep.stage = promoted // set first, because Tag can take effect even if it returns an error

@@ -152,7 +152,7 @@ func (r *run) startNew(ctx context.Context) error {
 		rep.next.OnPass = func() { r.healthGate().RecordPass(&rep.next); passed() }
 		context.AfterFunc(ctx, passed) // unblocks the loop after a failure, when no further instance can start
 		rep.deadline = r.Clock.Now().Add(r.want.Rollout.HealthyDeadline)
-		rep.next.Urgent = true // the replica is down, so check it more often
+		rep.next.IsReplicaDown = true // the replica is down, so check it more often
 		gates.Go(func() error {
 			err := through(r, plan.GetHealthy)(ctx, rep)
 			if err == nil {

@@ -42,7 +42,7 @@ func (g *group) rehearsal() []plan.Request {
 		// Without a health check, the gate checks a guessed port. guessFor is 0 if that port is known to be right, so the instance must listen on it.
 		want.Start.Listens = r.guessFor == 0
 		if len(r.replicas) > 0 {
-			want.Start.Pages = r.replicas[0].next.Pages
+			want.Start.Pages = r.replicas[0].next.BaselinePages
 		}
 		if r.image.Fingerprint != "" {
 			want.Expected.Fingerprint = r.image.Fingerprint

@@ -73,7 +73,7 @@ func (r *run) addReplicas(nodes map[string]string) {
 		rep.next = health.Monitored{Name: r.plan.InitialName(t), App: r.want.AppOf(key)}
 		rep.volumes = r.volumes.OfTask(r.seen, t, rep.node)
 		if rep.Creates() {
-			rep.next.Run = r.id
+			rep.next.CreatedByRun = r.id
 		}
 		if t.Action == plan.Leave && t.Current != nil && !r.want.Stopped { // an interrupted apply may have promoted it
 			rep.pausesRestarts = t.Current.RestartsPaused && t.Current.Running()
@@ -137,7 +137,7 @@ func (r *run) noteHandover(rep *replica, began time.Time) {
 func (rep *replica) stopping(now time.Time) {
 	rep.stopped = cmp.Or(rep.stopped, now)
 	rep.requested.stop = true
-	rep.next.Urgent = true
+	rep.next.IsReplicaDown = true
 }
 
 // resume records that the rollback of an interrupted apply has started the old instance again.

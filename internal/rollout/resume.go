@@ -59,7 +59,7 @@ func (r *run) startCurrent(ctx context.Context, a renderer.App, rep *replica) (*
 // newCheckTarget returns the state with which a health.Checker checks an existing instance. An instance with an outdated configuration may also pass
 // the previous health check.
 func (r *run) newCheckTarget(a renderer.App, i *inventory.Instance) *health.Monitored {
-	s := &health.Monitored{Name: i.Name, App: a, Started: true, Urgent: true}
+	s := &health.Monitored{Name: i.Name, App: a, Started: true, IsReplicaDown: true}
 	if r.plan.Outdated(i) {
 		s.Previous = new(r.want.OldApp(i.Tags.Replica))
 	}
@@ -137,7 +137,7 @@ func (r *run) startExisting(ctx context.Context, target *health.Monitored, i *in
 
 	target.Name = i.Name
 	target.Started = true
-	target.Urgent = true // the replica is down, so check it more often
+	target.IsReplicaDown = true // the replica is down, so check it more often
 	deadline := r.Clock.Now().Add(timeout)
 	if r.members != nil {
 		if err := r.members.Join(ctx, i.Tags.Replica, target, deadline); err != nil {

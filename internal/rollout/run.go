@@ -80,8 +80,8 @@ func (e *Engine) newRun(ctx context.Context, want plan.Request, kind renderer.Re
 	}
 	r.router = traffic.NewRouter(e.Incus, e.newUpstreams(), route, r.warn)
 	r.checker = &health.Checker{
-		Reader: e.reader(), App: r.appName, Type: kind, Look: e.Look, Timeout: want.Health.Timeout, Traffic: r.router.Ports(),
-		Interval: want.Health.Interval, Timing: want.Watch.Timing, Log: e.log, Visitor: e.newPageProbeSettings(want, seen),
+		Reader: e.reader(), App: r.appName, Type: kind, Prober: e.Look, Timeout: want.Health.Timeout, Traffic: r.router.Ports(),
+		Interval: want.Health.Interval, Timing: want.Watch.Timing, Log: e.log, PageCheck: e.newPageProbeSettings(want, seen),
 		Instances: e.Incus, ReadFile: r.instances.ReadFile, AgentWait: min(retry.AgentTimeout, (want.Rollout.HealthyDeadline-want.Rollout.MinHealthyTime)/2),
 	}
 	if want.Endpoint != nil {
@@ -115,7 +115,7 @@ func (r *run) finish(ctx context.Context, result *Result, outcome error) {
 	result.Version = r.image.Version
 	result.Downtime = r.downtime
 	if len(r.replicas) > 0 {
-		result.PageResults = r.replicas[0].next.Visits
+		result.PageResults = r.replicas[0].next.PageResults
 	}
 	after, lost := r.readBack(ctx)
 	r.deleteImages(ctx, result.App, after)

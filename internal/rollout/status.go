@@ -14,8 +14,8 @@ import (
 // unhealthy joins the errors of all failing instances. checked is false if there was nothing to check except that the instance is running.
 func (e *Engine) CheckNow(ctx context.Context, kind renderer.Renderer, want plan.DesiredState, seen inventory.App) (checked bool, unhealthy error) {
 	checker := &health.Checker{
-		Reader: e.reader(), App: seen.Name, Type: kind, Look: e.Look, Timeout: want.Health.Timeout, Instances: e.Incus, ReadFile: e.Instances().ReadFile,
-		Visitor: e.newPageProbeSettings(plan.Request{DesiredState: want}, seen),
+		Reader: e.reader(), App: seen.Name, Type: kind, Prober: e.Look, Timeout: want.Health.Timeout, Instances: e.Incus, ReadFile: e.Instances().ReadFile,
+		PageCheck: e.newPageProbeSettings(plan.Request{DesiredState: want}, seen),
 	}
 
 	for _, key := range seen.Keys() {
@@ -23,8 +23,8 @@ func (e *Engine) CheckNow(ctx context.Context, kind renderer.Renderer, want plan
 			pages := recordedPages(i)
 			// Of the ports that were recorded as open, require those that the configuration names. Earlier releases of the provider recorded no ports.
 			pages = pages.Requiring(want.NamedPorts(), pages.Required())
-			target := &health.Monitored{Name: i.Name, App: want.AppOf(key), Started: true, Seen: i, Pages: pages}
-			checked = checker.Checked(target) || target.Pages.HaveRequirements()
+			target := &health.Monitored{Name: i.Name, App: want.AppOf(key), Started: true, Seen: i, BaselinePages: pages}
+			checked = checker.HasRealCheck(target) || target.BaselinePages.HaveRequirements()
 
 			err := checker.Check(ctx, target)
 			if err == nil {

@@ -200,7 +200,7 @@ func (u *undo) findInstances(seen inventory.App) error {
 		adopted := rep.Candidate != nil && i.Config[app.KeyRun] == rep.Candidate.Config[app.KeyRun]
 		switch {
 		case i.Tags.Replica != rep.Replica.Key: // skip other replicas
-		case i.Tags.Generation == rep.Generation && (i.Config[app.KeyRun] == rep.next.Run || adopted):
+		case i.Tags.Generation == rep.Generation && (i.Config[app.KeyRun] == rep.next.CreatedByRun || adopted):
 			u.new = i
 		case i.Tags.Generation >= rep.Generation: // another apply has created it
 			u.isNewForeign = true

@@ -80,7 +80,7 @@ func (r *run) commitWatches(ctx context.Context) error {
 		}
 
 		config := maps.Clone(i.Config)
-		if port := rep.next.Unanswered; port != 0 {
+		if port := rep.next.GivenUpPort; port != 0 {
 			// The instance never listened on this guessed port. The promotion records that in a tag, but i may have been read earlier.
 			config[app.KeyUnanswered] = strconv.Itoa(port)
 		}

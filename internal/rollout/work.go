@@ -29,7 +29,7 @@ func setUpWorkMeter(lead *run, ctx context.Context) error {
 
 	for _, r := range g.runs {
 		if hasDefaultDeadline := r.want.Rollout.FollowsWork; hasDefaultDeadline {
-			r.checker.Work = signs
+			r.checker.MeasureWork = signs
 			g.workMeter = meter
 		}
 	}

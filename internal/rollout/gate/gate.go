@@ -52,7 +52,7 @@ func (g Gate) Pass(ctx context.Context, target *health.Monitored, limits Limits)
 		}
 
 		isUpstreamPending := g.Schedule.IsEarly()
-		exitedAtStart := errors.Is(err, health.ErrExited) && !g.Checker.Proven(target) // it has never passed a real health check
+		exitedAtStart := errors.Is(err, health.ErrExited) && !g.Checker.HasPassedCheck(target) // it has never passed a real health check
 		mayRetry := isUpstreamPending || passage.Exits < limits.Retries
 		if !exitedAtStart || !mayRetry || !clock.Now().Before(limits.Deadline) {
 			return passage, err
@@ -78,7 +78,7 @@ func (g Gate) Pass(ctx context.Context, target *health.Monitored, limits Limits)
 // make progress (Checker.Work is set), an upstream may need longer than this gate's deadline. The wait is then longer too, and the gate gets its full
 // time again afterwards.
 func (g Gate) awaitLooseUpstreams(ctx context.Context, limits Limits) time.Time {
-	if g.Checker.Work == nil {
+	if g.Checker.MeasureWork == nil {
 		g.Schedule.AwaitLoose(ctx, limits.Deadline)
 		return limits.Deadline
 	}
@@ -90,7 +90,7 @@ func (g Gate) awaitLooseUpstreams(ctx context.Context, limits Limits) time.Time 
 // RecordPass informs the dependent Apps if an instance has no health check, and so has passed only because it keeps running. Such an instance may not
 // be serving yet, so they wait for it to listen on a port.
 func (g Gate) RecordPass(target *health.Monitored) {
-	if !g.Checker.Checked(target) && target.Seen.Running() {
+	if !g.Checker.HasRealCheck(target) && target.Seen.Running() {
 		g.Schedule.RecordUnchecked(target.Name)
 	}
 }

@@ -18,7 +18,7 @@ var ErrNoAddress = errors.New("no address")
 // checkDHCPLease returns an error if an instance is still waiting for its address, or has received a different address than the one assigned to it. The
 // error is terminal if waiting can't help. Only instances that this apply has created, or that have NeedsAddress set, are checked.
 func (c *Checker) checkDHCPLease(ctx context.Context, s *Monitored) error {
-	isNew := s.Run != ""
+	isNew := s.CreatedByRun != ""
 	if !isNew && !s.NeedsAddress {
 		return nil
 	}

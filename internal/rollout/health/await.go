@@ -47,12 +47,12 @@ func (c *Checker) Await(ctx context.Context, s *Monitored, minHealthy, limit tim
 		interval := c.Interval
 		isHealthy := !gate.Since().IsZero()
 		switch {
-		case isHealthy && s.Urgent && !c.Checked(s):
+		case isHealthy && s.IsReplicaDown && !c.HasRealCheck(s):
 			// The check only tests that the instance runs, which costs one request to Incus. An exit that goes unnoticed prolongs the downtime.
 			return min(interval, retry.CheckInterval/2)
 		case isHealthy:
 			return interval
-		case s.Urgent && waited < retry.DowntimeCheckFor:
+		case s.IsReplicaDown && waited < retry.DowntimeCheckFor:
 			return min(interval, retry.DowntimeCheckInterval)
 		}
 		return min(interval, retry.CheckInterval, max(retry.CheckInterval/4, waited)) // short intervals at first, for software that starts quickly

@@ -29,17 +29,17 @@ func (exitError) Is(target error) bool { return target == ErrExited }
 
 // Checker checks the instances of one App.
 type Checker struct {
-	Reader  inventory.Reader
-	App     string
-	Type    renderer.Renderer
-	Look    renderer.Prober
-	Timeout time.Duration // timeout of one health check
-	Timing  app.Timing    // as the user has written it
-	Listen  string        // listen address of the App's endpoint, if any; instances need an address in the same IP family
-	Traffic Traffic
-	Visitor PageSettings
-	// Work returns the signs of work in the whole group. It is nil if the deadline is fixed.
-	Work func(context.Context) verdict.Work
+	Reader    inventory.Reader
+	App       string
+	Type      renderer.Renderer
+	Prober    renderer.Prober
+	Timeout   time.Duration // timeout of one health check
+	Timing    app.Timing    // as the user has written it
+	Listen    string        // listen address of the App's endpoint, if any; instances need an address in the same IP family
+	Traffic   Traffic
+	PageCheck PageSettings
+	// MeasureWork returns the signs of work in the whole group. It is nil if the deadline is fixed.
+	MeasureWork func(context.Context) verdict.Work
 
 	Interval time.Duration // time between two checks of a healthy instance
 	Log      func(ctx context.Context, message string, fields map[string]any)
@@ -52,13 +52,13 @@ type Checker struct {
 
 // Monitored is the instance under a health check, and what has been observed about it.
 type Monitored struct {
-	Name    string
-	App     renderer.App        // with this replica's overrides applied
-	Run     string              // ID of the run that created the instance; empty if it predates this apply
-	Started bool                // the instance is expected to be running
-	Urgent  bool                // the replica is down: check more often
-	Seen    *inventory.Instance // latest state read from Incus; nil before the first read
-	History History
+	Name          string
+	App           renderer.App        // with this replica's overrides applied
+	CreatedByRun  string              // ID of the run that created the instance; empty if it predates this apply
+	Started       bool                // the instance is expected to be running
+	IsReplicaDown bool                // the replica is down: check more often
+	Seen          *inventory.Instance // latest state read from Incus; nil before the first read
+	History       History
 	// Previous is the App before an update. It is set for an old instance, which is healthy if it passes the old or the new check.
 	Previous *renderer.App
 	// NeedsAgent means that a virtual machine without a health check is healthy only if its agent responds.
@@ -69,13 +69,13 @@ type Monitored struct {
 	Agentless bool
 	// GuessUntil is when Await stops asking for a guessed port that has never answered; zero for never.
 	GuessUntil time.Time
-	// Unanswered is that port, once Await has stopped asking.
-	Unanswered int
-	// Patience is how long Await lets the checks fail before the first one passes; 0 for until the deadline.
-	Patience time.Duration
-	// Pages has the answers of the old version.
-	Pages  page.Pages
-	Visits PageResults
+	// GivenUpPort is that port, once Await has stopped asking.
+	GivenUpPort int
+	// StartupTimeout is how long Await lets the checks fail before the first one passes; 0 for until the deadline.
+	StartupTimeout time.Duration
+	// BaselinePages has the answers of the old version.
+	BaselinePages page.Pages
+	PageResults   PageResults
 	// MayRestart means that the caller restarts the instance if AwaitPages fails, which therefore gives up early.
 	MayRestart bool
 	// Await calls OnPass or OnFail after each check. Both are optional.
@@ -131,7 +131,7 @@ func (c *Checker) Refresh(ctx context.Context, s *Monitored) error {
 		return AsTerminal(fmt.Errorf("instance %s was deleted by another user or process", s.Name))
 	case err != nil:
 		return fmt.Errorf("could not read instance %s: %w", s.Name, err)
-	case s.Run != "" && i.Config[app.KeyRun] != s.Run:
+	case s.CreatedByRun != "" && i.Config[app.KeyRun] != s.CreatedByRun:
 		return AsTerminal(fmt.Errorf("%w and has changed or replaced instance %s", ErrTaken, s.Name))
 	}
 	s.Seen = i
@@ -159,7 +159,7 @@ func (c *Checker) Refresh(ctx context.Context, s *Monitored) error {
 
 // restartGrace returns how long the instance may be stopped.
 func (s *Monitored) restartGrace() time.Duration {
-	if s.Seen.VM && s.Run != "" && !s.answered {
+	if s.Seen.VM && s.CreatedByRun != "" && !s.answered {
 		return retry.FirstBootGrace
 	}
 	return retry.RestartGrace
@@ -197,7 +197,7 @@ func (c *Checker) running(ctx context.Context, s *Monitored) error {
 }
 
 func (c *Checker) check(ctx context.Context, s *Monitored, a renderer.App) error {
-	if s.Unanswered != 0 {
+	if s.GivenUpPort != 0 {
 		a = withoutCheck(a)
 	}
 	running, ok := c.Type.(renderer.Running)
@@ -219,7 +219,7 @@ func (c *Checker) check(ctx context.Context, s *Monitored, a renderer.App) error
 	if unhealthy == nil && c.Listen != "" && s.Seen.AddressFor(c.Listen) == "" {
 		unhealthy = fmt.Errorf("the instance needs an address of the same IP version as the endpoint %s, but has none yet", c.Listen)
 	}
-	if unhealthy == nil && takesCheckFromImage(c.Type, a) && s.Run != "" && len(s.Seen.Addresses()) == 0 && c.Traffic.Proxied(ctx) {
+	if unhealthy == nil && takesCheckFromImage(c.Type, a) && s.CreatedByRun != "" && len(s.Seen.Addresses()) == 0 && c.Traffic.Proxied(ctx) {
 		unhealthy = errors.New("other Apps need the address of the instance")
 	}
 	if unhealthy == nil && (onlyRuns || hasNoCheck(c.Type, a, s.Seen)) {
@@ -289,7 +289,7 @@ func (c *Checker) StaysHealthy(ctx context.Context, s *Monitored, healthy, inter
 	return nil
 }
 
-// Checked reports whether the check of an instance asks for more than that it runs.
-func (c *Checker) Checked(s *Monitored) bool {
-	return s.Unanswered == 0 && !hasNoCheck(c.Type, s.App, s.Seen)
+// HasRealCheck reports whether the check of an instance asks for more than that it runs.
+func (c *Checker) HasRealCheck(s *Monitored) bool {
+	return s.GivenUpPort == 0 && !hasNoCheck(c.Type, s.App, s.Seen)
 }

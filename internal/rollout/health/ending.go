@@ -28,7 +28,7 @@ func (c *Checker) checkCompletion(ctx context.Context, s *Monitored) (decided bo
 	switch {
 	case err != nil:
 		return true, fmt.Errorf("could not read instance %s: %w", s.Name, err)
-	case i == nil || i.Config[app.KeyEnds] == "" || (s.Run != "" && i.Config[app.KeyRun] != s.Run):
+	case i == nil || i.Config[app.KeyEnds] == "" || (s.CreatedByRun != "" && i.Config[app.KeyRun] != s.CreatedByRun):
 		// The instance is gone, must keep running, or was replaced by another apply. The ordinary check handles all of these.
 		return false, nil
 	case i.Running() && i.Config[app.KeyEnds] == app.MustEnd:

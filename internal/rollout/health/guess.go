@@ -41,18 +41,18 @@ func (c *Checker) ListensNow(ctx context.Context, i *inventory.Instance) bool {
 	ctx, stop := context.WithTimeout(ctx, c.Timeout)
 	defer stop()
 	port, _ := strconv.Atoi(i.Config[app.KeyUnanswered])
-	return c.Look.TCP(ctx, TargetOf(i), renderer.TCPProbe{Port: port}) == nil
+	return c.Prober.TCP(ctx, TargetOf(i), renderer.TCPProbe{Port: port}) == nil
 }
 
 // handleNeverHealthy handles a failed check of an instance that has not passed any check yet, and returns the error to report for it. After s.Patience,
 // the error becomes terminal. After s.GuessUntil, the guessed port is given up, so that later checks skip it.
 func (c *Checker) handleNeverHealthy(s *Monitored, waited time.Duration, unhealthy error) error {
 	switch {
-	case s.Patience > 0 && waited >= s.Patience:
+	case s.StartupTimeout > 0 && waited >= s.StartupTimeout:
 		return AsTerminal(WithLast(fmt.Errorf("its healthcheck has used up its retries after %s. If the software needs longer, set start_period there, "+
 			"or rollout.healthy_deadline", retry.Seconds(waited)), unhealthy))
 	case !s.GuessUntil.IsZero() && !c.Reader.Clock.Now().Before(s.GuessUntil):
-		s.Unanswered = guessedPort(c.Type, s.App, s.Seen) // records the port that was given up
+		s.GivenUpPort = guessedPort(c.Type, s.App, s.Seen) // records the port that was given up
 	}
 	return unhealthy
 }

@@ -28,10 +28,10 @@ type PageSettings struct {
 	Files      sockets.Files // reads which ports are open in an instance
 	MinHealthy time.Duration // how long a page must keep working after it has failed
 	Limit      time.Duration // how long a page may keep failing
-	// Turn is a semaphore that allows one page probe at a time. The Apps of a rollout share it, because one App may forward a request to another.
-	Turn chan struct{}
-	// Down returns those backends of the App, if it is a reverse proxy, that have been unavailable at any moment after since.
-	Down func(ctx context.Context, since time.Time) []string
+	// Semaphore is a semaphore that allows one page probe at a time. The Apps of a rollout share it, because one App may forward a request to another.
+	Semaphore chan struct{}
+	// DownBackends returns those backends of the App, if it is a reverse proxy, that have been unavailable at any moment after since.
+	DownBackends func(ctx context.Context, since time.Time) []string
 }
 
 // PageResults holds the results of the page check of an instance.
@@ -54,8 +54,8 @@ func (s *Monitored) baseline() page.Pages {
 	if s.ended {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(s.Pages), func(p page.Page) bool {
-		return slices.ContainsFunc(s.Visits.Unjudged, func(f verdict.Finding) bool { return f.Port == p.Port })
+	return slices.DeleteFunc(slices.Clone(s.BaselinePages), func(p page.Page) bool {
+		return slices.ContainsFunc(s.PageResults.Unjudged, func(f verdict.Finding) bool { return f.Port == p.Port })
 	})
 }
 
@@ -68,7 +68,7 @@ func (c *Checker) ProbePages(ctx context.Context, s *Monitored) error {
 		return err
 	}
 
-	s.Visits.Answers = page.ProbeAll(ctx, c.Visitor.Dial(s.Target()), s.Pages.Working(), page.CheckTimeout)
+	s.PageResults.Answers = page.ProbeAll(ctx, c.PageCheck.Dial(s.Target()), s.BaselinePages.Working(), page.CheckTimeout)
 	return s.recordVerdict(verdict.Of(c.gatherEvidence(ctx, s)))
 }
 
@@ -83,26 +83,26 @@ func (c *Checker) refreshIfNoAddress(ctx context.Context, s *Monitored) error {
 // gatherEvidence assembles the input for verdict.Of. It reads the open ports and the state of the backends only if the latest responses are inconclusive
 // without them.
 func (c *Checker) gatherEvidence(ctx context.Context, s *Monitored) verdict.Evidence {
-	e := verdict.Evidence{Before: s.baseline(), Answers: s.Visits.Answers, IsChecked: c.Checked(s)}
-	e.Wait.Changed = s.Visits.lastChange
+	e := verdict.Evidence{Before: s.baseline(), Answers: s.PageResults.Answers, IsChecked: c.HasRealCheck(s)}
+	e.Wait.Changed = s.PageResults.lastChange
 
 	// A working page proves that its port is open, so the ports are read only if a page is closed, or a required port has no working page.
 	hasClosedPage := slices.ContainsFunc(e.Answers, func(p page.Page) bool { return errors.Is(p.Failure, page.ErrClosed) })
 	if hasClosedPage || !e.Answers.Cover(e.Before.Required()) {
-		if open, err := sockets.Open(ctx, c.Visitor.Files, s.Name); err == nil {
+		if open, err := sockets.Open(ctx, c.PageCheck.Files, s.Name); err == nil {
 			e.Open = &open
 		}
 	}
 	if e.NeedsDown() { // a backend that has only just come back may still be the cause of an error
-		e.Down = c.Visitor.Down(ctx, c.Reader.Clock.Now().Add(-retry.BackendGrace))
+		e.Down = c.PageCheck.DownBackends(ctx, c.Reader.Clock.Now().Add(-retry.BackendGrace))
 	}
 	return e
 }
 
 // recordVerdict stores the findings of a verdict in s.Visits, and returns the first fault as a PageError.
 func (s *Monitored) recordVerdict(v verdict.Verdict) error {
-	s.Visits.Doubts = v.Doubts
-	s.Visits.Unjudged = append(s.Visits.Unjudged, v.Unjudged...)
+	s.PageResults.Doubts = v.Doubts
+	s.PageResults.Unjudged = append(s.PageResults.Unjudged, v.Unjudged...)
 	if len(v.Faults) == 0 {
 		return nil
 	}

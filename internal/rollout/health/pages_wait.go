@@ -41,7 +41,7 @@ func (w *pageWait) check(ctx context.Context) error {
 	s.History.Add(now, unhealthy)
 	isQueued := errors.Is(unhealthy, errProbeQueued)
 	if isFirstStep {
-		w.adjuster = c.newDeadlineAdjuster(s.Name, &w.gate, now, c.Visitor.Limit)
+		w.adjuster = c.newDeadlineAdjuster(s.Name, &w.gate, now, c.PageCheck.Limit)
 	} else if isQueued { // time spent in the queue doesn't count against the deadline
 		w.adjuster.began = w.adjuster.began.Add(now.Sub(w.lastCheck))
 	}
@@ -53,7 +53,7 @@ func (w *pageWait) check(ctx context.Context) error {
 	// A probe that is still running or queued is merely slow. After a real failure, the pages must keep working for a while before the gate passes.
 	hasFailed := w.pageProbe == nil && !isQueued
 	if hasFailed && !s.MayRestart {
-		w.gate.MinHealthy = c.Visitor.MinHealthy
+		w.gate.MinHealthy = c.PageCheck.MinHealthy
 	}
 	w.adjuster.adjust(ctx, evidence)
 	if hasFailed && s.MayRestart { // give up early, because the caller will restart the instance
@@ -96,21 +96,21 @@ func (w *pageWait) startPageProbe(ctx context.Context) error {
 	queuing, stop := context.WithTimeout(ctx, retry.MaxPageInterval)
 	defer stop()
 	select {
-	case c.Visitor.Turn <- struct{}{}:
+	case c.PageCheck.Semaphore <- struct{}{}:
 	case <-queuing.Done():
 		return errProbeQueued
 	}
 
 	// Request the pages that worked in the old version. A page that has denied access is normally not requested again, because that may count as a failed
 	// login. WithRetry allows one more request, and Updated withdraws that for the pages that already work in the new instance.
-	pages := s.baseline().Working().WithRetry().Updated(s.Visits.Answers)
-	w.pageProbe = page.StartProbe(ctx, c.Visitor.Dial(s.Target()), pages, noLimit)
+	pages := s.baseline().Working().WithRetry().Updated(s.PageResults.Answers)
+	w.pageProbe = page.StartProbe(ctx, c.PageCheck.Dial(s.Target()), pages, noLimit)
 	return nil
 }
 
 // collectResponses records the responses that have arrived. A slow request stays open for the next step.
 func (w *pageWait) collectResponses(ctx context.Context) {
-	results := &w.target.Visits
+	results := &w.target.PageResults
 	answers, isOver := w.pageProbe.Wait(ctx, retry.MaxPageInterval)
 	if !answers.HaveSameResponses(results.Answers) {
 		results.lastChange = w.checker.Reader.Clock.Now()
@@ -126,7 +126,7 @@ func (w *pageWait) collectResponses(ctx context.Context) {
 func (w *pageWait) endPageProbe() {
 	if w.pageProbe != nil {
 		w.pageProbe = nil
-		<-w.checker.Visitor.Turn
+		<-w.checker.PageCheck.Semaphore
 	}
 }
 

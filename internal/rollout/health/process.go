@@ -40,8 +40,10 @@ func (s *Monitored) Startup() time.Duration {
 	return s.process.startup
 }
 
-// Proven reports whether the latest process of an instance has passed a real health check, as opposed to merely running.
-func (c *Checker) Proven(s *Monitored) bool { return !s.process.healthyStart.IsZero() && c.Checked(s) }
+// HasPassedCheck reports whether the latest process of an instance has passed a real health check, as opposed to merely running.
+func (c *Checker) HasPassedCheck(s *Monitored) bool {
+	return !s.process.healthyStart.IsZero() && c.HasRealCheck(s)
+}
 
 // ErrRestarting means that the program of an instance keeps exiting.
 var ErrRestarting = errors.New("its program has exited several times, and waits for its next start")
@@ -53,7 +55,7 @@ func (c *Checker) checkLauncherWaiting(ctx context.Context, s *Monitored) error 
 	settings, hasLauncher := launcher.Parse(s.Seen.Config[launcher.Key])
 
 	// A new instance without special networks or shares is not checked here, because checkNotRestarted detects its restarts.
-	startsAtOnce := s.Run != "" && !settings.Network.Special() && len(settings.Shares) == 0
+	startsAtOnce := s.CreatedByRun != "" && !settings.Network.Special() && len(settings.Shares) == 0
 	if !hasLauncher || startsAtOnce {
 		return nil
 	}
@@ -95,7 +97,7 @@ func (c *Checker) checkNotRestarted(ctx context.Context, s *Monitored, passed bo
 		return nil
 	}
 	raw, _, err := c.Instances.GetInstance(ctx, s.Name)
-	if err != nil || (s.Run != "" && raw.Config[app.KeyRun] != s.Run) {
+	if err != nil || (s.CreatedByRun != "" && raw.Config[app.KeyRun] != s.CreatedByRun) {
 		return nil // the next check compares again, and Refresh reports an instance that was deleted or replaced by another apply
 	}
 	switch {

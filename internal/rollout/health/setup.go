@@ -24,7 +24,9 @@ type setup struct {
 const packagesModule = "package_update_upgrade_install" // some releases write it with dashes
 
 // UsesCloudInit reports whether the instance is new in this apply and is provisioned by cloud-init.
-func (s *Monitored) UsesCloudInit() bool { return s.Run != "" && s.Seen != nil && s.Seen.CloudInit }
+func (s *Monitored) UsesCloudInit() bool {
+	return s.CreatedByRun != "" && s.Seen != nil && s.Seen.CloudInit
+}
 
 // settingUp reports whether cloud-init is still running in a new instance, and so may yet install or restart the software.
 func (c *Checker) settingUp(ctx context.Context, s *Monitored) bool {

@@ -28,11 +28,11 @@ func (c *Checker) newDeadlineAdjuster(instance string, gate *Gate, began time.Ti
 // adjust sets the gate's deadline after a failed check. e describes the failure; adjust adds the elapsed time and the activity of the instances.
 func (t *deadlineAdjuster) adjust(ctx context.Context, e verdict.Evidence) {
 	c := t.checker
-	if c.Work != nil {
-		e.Work = c.Work(ctx)
+	if c.MeasureWork != nil {
+		e.Work = c.MeasureWork(ctx)
 	}
 	e.Wait = verdict.Wait{
-		Began: t.began, Now: c.Reader.Clock.Now(), Changed: e.Wait.Changed, Limit: t.limit, MinHealthy: t.gate.MinHealthy, FollowsWork: c.Work != nil,
+		Began: t.began, Now: c.Reader.Clock.Now(), Changed: e.Wait.Changed, Limit: t.limit, MinHealthy: t.gate.MinHealthy, FollowsWork: c.MeasureWork != nil,
 	}
 
 	v := verdict.Of(e)

@@ -23,7 +23,7 @@ type Traffic struct {
 
 // checkListenAddresses returns an error if a new instance accepts connections only at the address that its traffic doesn't use.
 func (c *Checker) checkListenAddresses(ctx context.Context, s *Monitored) error {
-	isNew := s.Run != ""
+	isNew := s.CreatedByRun != ""
 	if !isNew || len(s.Seen.Addresses()) < 2 {
 		return nil
 	}
@@ -66,7 +66,7 @@ func (c *Checker) checkPortAddress(ctx context.Context, s *Monitored, trafficAdd
 	isOpenAt := func(address string) bool {
 		ctx, stop := context.WithTimeout(ctx, c.Timeout)
 		defer stop()
-		return c.Look.TCP(ctx, renderer.Target{Instance: s.Name, Addresses: []string{address}}, renderer.TCPProbe{Port: port}) == nil
+		return c.Prober.TCP(ctx, renderer.Target{Instance: s.Name, Addresses: []string{address}}, renderer.TCPProbe{Port: port}) == nil
 	}
 	other := slices.DeleteFunc(s.Seen.Addresses(), func(address string) bool { return address == trafficAddress })[0]
 	if isOpenAt(trafficAddress) || !isOpenAt(other) || isOpenAt(trafficAddress) { // the port may have opened between the first two attempts

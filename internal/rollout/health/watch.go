@@ -67,7 +67,7 @@ func (c *Checker) probe(ctx context.Context, s *Monitored, a renderer.App) error
 	check := cmp.Or(a.Health, storedImageCheck(c.Type, a, s.Seen).asHealth())
 	isCommand := check != nil && check.Exec != nil
 	if !settings.TakesTurns || !isCommand || formsCluster(c.Type, a) {
-		return Probe(ctx, c.Look, c.Type, a, s.Seen, c.Timeout)
+		return Probe(ctx, c.Prober, c.Type, a, s.Seen, c.Timeout)
 	}
 
 	schedule := WatchOf(ctx, c.Type, a, s.Seen.Config, c.Timing, c.Timeout).Schedule().Within(s.longestWait)
@@ -78,7 +78,7 @@ func (c *Checker) probe(ctx context.Context, s *Monitored, a renderer.App) error
 
 	ctx, stop := renderer.WithCheckTimeout(ctx, schedule.Longest())
 	defer stop()
-	return probeTarget(ctx, c.Look, c.Type, a, s.Seen, target)
+	return probeTarget(ctx, c.Prober, c.Type, a, s.Seen, target)
 }
 
 // probeRecorder is a renderer.Prober that records each probe instead of running it, and reports success. Probes that the watcher can't run fail with
