@@ -70,8 +70,8 @@ func (n Network) linkSet(state serverState) links.Set {
 // shouldDeferLinkUpdate reports whether the links are left unchanged until an offline node returns, because that node would not learn the key of a new
 // link. The update is deferred only if every link on the online nodes runs with the right settings.
 func shouldDeferLinkUpdate(set links.Set) bool {
-	offlineLinks, onlineLinks := set.Away, set.Sites
-	return len(offlineLinks) > 0 && !slices.ContainsFunc(onlineLinks, func(p *links.Placement) bool { return !p.Fits() })
+	offlineLinks, onlineLinks := set.Offline, set.Online
+	return len(offlineLinks) > 0 && !slices.ContainsFunc(onlineLinks, func(p *links.Placement) bool { return !p.RunsAsWanted() })
 }
 
 // users returns the names of the instances and profiles that use the bridge, except for the network's own links.
@@ -101,7 +101,7 @@ func (n Network) Read(ctx context.Context) (*Found, error) {
 	found := &Found{ForApps: state.bridge.ForApps}
 
 	set := n.linkSet(state)
-	linksAreOutdated := !set.Match()
+	linksAreOutdated := !set.IsUpToDate()
 	found.Drifted = linksAreOutdated && !shouldDeferLinkUpdate(set)
 	lostFirewallRules, warnings := n.Engine.LostRules(ctx, state.project, n.owner())
 	found.Warnings = warnings
@@ -151,7 +151,7 @@ func (n Network) Check(ctx context.Context) (app.Warnings, error) {
 	set := n.linkSet(state)
 	changesEncryption := state.bridge.Plain != n.Want.Plain
 	replacesLinks := changesEncryption || (set.HasOtherBuild() && !shouldDeferLinkUpdate(set)) // another build of the program that runs in a link
-	if replacesLinks && len(set.Sites) > 1 && len(state.users()) > 0 {
+	if replacesLinks && len(set.Online) > 1 && len(state.users()) > 0 {
 		warnings.Addf("Traffic between nodes pauses", "the apply replaces its links. For some seconds, no App reaches another node.")
 	}
 	return warnings, nil

@@ -66,11 +66,11 @@ func (p *Placement) devices() map[string]map[string]string {
 // the node's architecture, any build is accepted.
 func (p *Placement) isCurrent() bool {
 	program, err := binary.For(p.Node.Architecture)
-	return p.Fits() && (err != nil || p.Instances[0].Config[app.KeyLinkBuild] == program.Digest)
+	return p.RunsAsWanted() && (err != nil || p.Instances[0].Config[app.KeyLinkBuild] == program.Digest)
 }
 
-// Fits reports whether the link runs with the right settings, regardless of its build.
-func (p *Placement) Fits() bool {
+// RunsAsWanted reports whether the link runs with the right settings, regardless of its build.
+func (p *Placement) RunsAsWanted() bool {
 	if len(p.Instances) != 1 {
 		return false
 	}

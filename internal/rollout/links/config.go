@@ -21,8 +21,8 @@ import (
 
 // desiredConfig returns the configuration for one link. Its peers are the links of the same bridge on the other nodes.
 func (l *Set) desiredConfig(p *Placement) link.Config {
-	c := l.Content(p.Bridge)
-	for _, other := range slices.Concat(l.Sites, l.Away) {
+	c := l.BridgeConfig(p.Bridge)
+	for _, other := range slices.Concat(l.Online, l.Offline) {
 		// Link.Nodes has an entry for each node that takes part in the bridge's tunnel.
 		if end, has := p.Bridge.Link.Nodes[other.Node.Name]; has && other != p && other.Bridge.Name == p.Bridge.Name {
 			c.Peers = append(c.Peers, link.Peer{Node: other.Node.Name, Endpoint: end.Endpoint, Own: end.Own, Key: other.publicKey, Away: !other.Node.Online()})

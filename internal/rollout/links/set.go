@@ -69,40 +69,40 @@ func (p *Placement) Name() string {
 type Set struct {
 	Engine *rollout.Engine
 	Owner  Owner
-	// Content returns the addresses and names that the links of a bridge must be configured with.
-	Content func(network.Addressed) link.Config
+	// BridgeConfig returns the addresses and names that the links of a bridge must be configured with.
+	BridgeConfig func(network.Addressed) link.Config
 
-	Sites   []*Placement     // the links on online nodes
-	Away    []*Placement     // the links on nodes that are offline or evacuated
+	Online  []*Placement     // the links on online nodes
+	Offline []*Placement     // the links on nodes that are offline or evacuated
 	surplus []incus.Instance // existing links that are no longer needed
 }
 
 // NewSet returns the Set of the needed links. The owner's other links in the project become surplus.
 func NewSet(e *rollout.Engine, owner Owner, project inventory.Project, needed []*Placement, content func(network.Addressed) link.Config) Set {
-	l := Set{Engine: e, Owner: owner, Content: content, surplus: Of(project, owner.Tag)}
+	l := Set{Engine: e, Owner: owner, BridgeConfig: content, surplus: Of(project, owner.Tag)}
 	for _, p := range needed {
 		l.surplus = slices.DeleteFunc(l.surplus, func(raw incus.Instance) bool { return raw.Config[app.KeyApp] == p.Name() })
 		if p.Node.Online() {
-			l.Sites = append(l.Sites, p)
+			l.Online = append(l.Online, p)
 		} else {
-			l.Away = append(l.Away, p)
+			l.Offline = append(l.Offline, p)
 		}
 	}
 	return l
 }
 
-// Match reports whether Provide has nothing to change: there are no surplus links, and each link on an online node runs this provider's build of the
+// IsUpToDate reports whether Provide has nothing to change: there are no surplus links, and each link on an online node runs this provider's build of the
 // link program with the right configuration.
-func (l *Set) Match() bool {
+func (l *Set) IsUpToDate() bool {
 	isOutdated := func(p *Placement) bool {
 		return !p.isCurrent() || p.Instances[0].Config[app.KeyLinkConfig] != configDigest(l.desiredConfig(p))
 	}
-	return len(l.surplus) == 0 && !slices.ContainsFunc(l.Sites, isOutdated)
+	return len(l.surplus) == 0 && !slices.ContainsFunc(l.Online, isOutdated)
 }
 
 // HasOtherBuild reports whether Provide would replace a working link only because it runs a different build of the link program.
 func (l *Set) HasOtherBuild() bool {
-	return slices.ContainsFunc(l.Sites, func(p *Placement) bool { return p.Fits() && !p.isCurrent() })
+	return slices.ContainsFunc(l.Online, func(p *Placement) bool { return p.RunsAsWanted() && !p.isCurrent() })
 }
 
 // Provide deletes the surplus links, creates or replaces the missing and outdated ones, and configures all of them. ownerApps holds the requests of the
@@ -125,7 +125,7 @@ const maxConcurrentLinks = 3
 func (l *Set) forEachOnline(ctx context.Context, do func(context.Context, *Placement) error) error {
 	var calls errgroup.Group
 	calls.SetLimit(maxConcurrentLinks)
-	for _, p := range l.Sites {
+	for _, p := range l.Online {
 		calls.Go(func() error {
 			if err := do(ctx, p); err != nil {
 				return fmt.Errorf("link %s: %w", p.Name(), err)

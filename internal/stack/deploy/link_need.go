@@ -113,7 +113,7 @@ func (l *Links) createMissing(ctx context.Context, client plan.Request) error {
 	if err := l.Load(ctx); err != nil {
 		return err
 	}
-	onlineLinks := l.set.Sites
+	onlineLinks := l.set.Online
 	if !slices.ContainsFunc(onlineLinks, func(s *links.Placement) bool { return len(s.Instances) == 0 }) {
 		return nil
 	}

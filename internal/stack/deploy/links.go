@@ -79,7 +79,7 @@ func (l *Links) read(ctx context.Context, planned []plan.Request, removeUnneeded
 // dropAbandoned forgets the links on the offline nodes that the stack has abandoned, by starting elsewhere without them. Such a node may only have been
 // disconnected, and its copy of the stack must not rejoin the network.
 func (l *Links) dropAbandoned(ctx context.Context) error {
-	if len(l.set.Away) == 0 { // no link is on an offline or evacuated node
+	if len(l.set.Offline) == 0 { // no link is on an offline or evacuated node
 		return nil
 	}
 	abandoned, err := inventory.ReadAbandoned(ctx, l.Engine.Incus)
@@ -87,7 +87,7 @@ func (l *Links) dropAbandoned(ctx context.Context) error {
 		return err
 	}
 
-	l.set.Away = slices.DeleteFunc(l.set.Away, func(s *links.Placement) bool {
+	l.set.Offline = slices.DeleteFunc(l.set.Offline, func(s *links.Placement) bool {
 		return slices.ContainsFunc(abandoned, func(a inventory.Abandoned) bool { return a.Stack == l.Network.Owner && a.Node == s.Node.Name })
 	})
 	return nil
@@ -135,7 +135,7 @@ func (l *Links) Match(ctx context.Context) (bool, error) {
 	if err := l.Load(ctx); err != nil {
 		return false, err
 	}
-	return l.set.Match(), nil
+	return l.set.IsUpToDate(), nil
 }
 
 // Provide creates and configures the links that the stack's instances need. If isBeforeRollout is set, it also covers the planned replicas of
