@@ -98,7 +98,7 @@ func (r *run) newMembers() *members.Cluster {
 	}
 	return &members.Cluster{
 		Type: kind, Want: r.want, Plan: r.plan, Seen: r.seen,
-		Reader: r.reader(), Instances: r.instances, Volumes: r.volumes, Router: r.router, Checker: r.checker, Look: r.Look,
+		Reader: r.reader(), Instances: r.instances, Volumes: r.volumes, Router: r.router, Checker: r.checker, Prober: r.Look,
 		Clock: r.Clock, Log: r.log, Warn: r.warn, LastKnown: r.lastKnown,
 	}
 }

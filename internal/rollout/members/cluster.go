@@ -43,7 +43,7 @@ type Cluster struct {
 	Volumes   *volume.Store
 	Router    *traffic.Router
 	Checker   *health.Checker
-	Look      renderer.Prober
+	Prober    renderer.Prober
 	Clock     retry.Clock
 	Log       func(ctx context.Context, message string, fields map[string]any)
 	Warn      func(title, format string, args ...any)
@@ -91,7 +91,7 @@ func (m *Cluster) readApp(ctx context.Context) (inventory.App, error) {
 
 // clusterView converts the App's instances to a renderer.Cluster. key and name are as for Read.
 func (m *Cluster) clusterView(a inventory.App, key, name string) renderer.Cluster {
-	c := renderer.Cluster{App: m.Want.AppOf(key), Self: renderer.Peer{Replica: key}, Forming: m.Plan.Forming, Machine: m.Instances, Prober: m.Look}
+	c := renderer.Cluster{App: m.Want.AppOf(key), Self: renderer.Peer{Replica: key}, Forming: m.Plan.Forming, Machine: m.Instances, Prober: m.Prober}
 	// The replicas are the configured ones and, unless the whole cluster is replaced, those in Terraform's state.
 	c.Replicas = slices.Collect(maps.Keys(m.Plan.Rendered))
 	if !m.Plan.Reforms() {
@@ -260,7 +260,7 @@ func (m *Cluster) HandOver(ctx context.Context, key, from string) error {
 	to := slices.MinFunc(successors, func(a, b renderer.Peer) int { return rank(a) - rank(b) })
 	err = m.Type.Promote(ctx, renderer.Handover{
 		Blue: c.Self.Target, Green: to.Target, // the role moves from Blue to Green
-		App: c.App, Replica: to.Replica, Generation: to.Generation, Peers: c.Peers, Machine: m.Instances, Look: m.Look,
+		App: c.App, Replica: to.Replica, Generation: to.Generation, Peers: c.Peers, Machine: m.Instances, Look: m.Prober,
 	})
 	if err != nil {
 		return fmt.Errorf("switchover from %s to %s: %w", from, to.Instance, err)

@@ -68,6 +68,6 @@ func (m *Cluster) HandOverTo(ctx context.Context, leader renderer.Peer, successo
 	return m.Type.Promote(ctx, renderer.Handover{
 		Blue: leader.Target, Green: first.Target, // the leadership moves from Blue to Green
 		App: m.Want.AppOf(leader.Replica), Replica: first.Replica, Generation: first.Generation,
-		Peers: append([]renderer.Peer{leader}, successors...), Machine: m.Instances, Look: m.Look,
+		Peers: append([]renderer.Peer{leader}, successors...), Machine: m.Instances, Look: m.Prober,
 	})
 }
