@@ -65,11 +65,11 @@ func (s stage[App]) runFor(ctx context.Context, apps []App) (*run, error) {
 // newScheduleEntry describes an App and its dependencies for package schedule.
 func (e *Engine) newScheduleEntry(want plan.Request) *schedule.App {
 	needs := schedule.Needs{
-		Name: want.App.Name, Upstreams: want.App.Named(), Patience: want.Rollout.MinHealthyTime, Clock: e.Clock, Listens: e.listens,
+		Name: want.App.Name, Upstreams: want.App.Named(), ListenTimeout: want.Rollout.MinHealthyTime, Clock: e.Clock, Listens: e.listens,
 		Loose: want.Start.Loose, // the upstreams not to wait for, because they may become healthy only once this App runs
 	}
 	if before := want.Prior.Config; before != nil {
-		needs.Former = before.App.Named() // the upstreams in the previous configuration
+		needs.OldUpstreams = before.App.Named() // the upstreams in the previous configuration
 	}
 	return schedule.NewApp(needs)
 }

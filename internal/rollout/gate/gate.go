@@ -51,7 +51,7 @@ func (g Gate) Pass(ctx context.Context, target *health.Monitored, limits Limits)
 			g.Warn("Started again", "the program of %s exited before it was healthy, and became healthy at start number %d.", target.Name, starts)
 		}
 
-		isUpstreamPending := g.Schedule.IsEarly()
+		isUpstreamPending := g.Schedule.HasUnreadyLoose()
 		exitedAtStart := errors.Is(err, health.ErrExited) && !g.Checker.HasPassedCheck(target) // it has never passed a real health check
 		mayRetry := isUpstreamPending || passage.Exits < limits.Retries
 		if !exitedAtStart || !mayRetry || !clock.Now().Before(limits.Deadline) {

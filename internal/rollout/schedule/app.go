@@ -17,11 +17,11 @@ import (
 
 // Needs describes the dependencies of an App, which determine when it may proceed.
 type Needs struct {
-	Name      string
-	Upstreams []string
-	Former    []string      // the upstreams of the old instance, which is being stopped
-	Loose     []string      // those of Upstreams that are loose
-	Patience  time.Duration // how long to wait for an upstream without a health check to listen on a port
+	Name          string
+	Upstreams     []string
+	OldUpstreams  []string      // the upstreams of the old instance, which is being stopped
+	Loose         []string      // those of Upstreams that are loose
+	ListenTimeout time.Duration // how long to wait for an upstream without a health check to listen on a port
 
 	Clock retry.Clock
 	// Listens reports whether there is no need to wait for an instance any longer: it listens on some port, or it never will.
@@ -78,8 +78,8 @@ func (a *App) RecordExit() { a.passedOrExited.fire() }
 // RecordUnchecked records that an instance has passed its gate only because it keeps running. Dependent Apps then wait for it to listen on a port.
 func (a *App) RecordUnchecked(instance string) { a.uncheckedInstance.Store(&instance) }
 
-// IsEarly reports whether a loose upstream is not ready yet.
-func (a *App) IsEarly() bool {
+// HasUnreadyLoose reports whether a loose upstream is not ready yet.
+func (a *App) HasUnreadyLoose() bool {
 	return slices.ContainsFunc(a.looseUpstreams, func(upstream *progress) bool { return !upstream.ready.hasFired() })
 }
 
@@ -136,7 +136,7 @@ func (a *App) awaitUpstreams(ctx context.Context, group []*App) {
 	}
 
 	// An upstream without a health check counts as ready as soon as it runs, so also wait until it listens.
-	deadline = a.Clock.Now().Add(a.Patience)
+	deadline = a.Clock.Now().Add(a.ListenTimeout)
 	for _, other := range group[:ownIndex] {
 		if name := other.uncheckedInstance.Load(); name != nil && slices.Contains(a.Upstreams, other.Name) {
 			a.awaitListener(ctx, *name, deadline)
@@ -158,7 +158,7 @@ func (a *App) awaitListener(ctx context.Context, instance string, deadline time.
 // App in the group.
 func (a *App) awaitDependents(later []*App) {
 	for _, other := range later {
-		if slices.Contains(other.Upstreams, a.Name) || slices.Contains(other.Former, a.Name) {
+		if slices.Contains(other.Upstreams, a.Name) || slices.Contains(other.OldUpstreams, a.Name) {
 			<-other.ready.Done()
 		}
 	}
