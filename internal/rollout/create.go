@@ -215,9 +215,9 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 	if rep.Current == nil && r.want.App.IsService() {
 		c.Tags[app.KeyFirstImage] = r.want.App.Image
 	}
-	c.Spot = rep.spot
+	c.Placement = rep.spot
 	if rep.inheritsAddress() {
-		c.Spot.Address = netip.Addr{}
+		c.Placement.Address = netip.Addr{}
 	}
 	if r.want.Prior.New && rep == r.replicas[0] {
 		c.Tags[app.KeyCreating] = "true"

@@ -37,7 +37,7 @@ type Candidate struct {
 	Term       int64             // sequence number of the App's lock that this apply holds; 0 for none
 	Tags       map[string]string // additional tags; empty values are left out
 	NoBoot     bool              // the instance must not start when the server boots
-	Spot       plan.Placement    // provides the fixed address, and the fence profile that can keep the instance from starting; both optional
+	Placement  plan.Placement    // provides the fixed address, and the fence profile that can keep the instance from starting; both optional
 }
 
 // Post returns the request that creates the instance.
@@ -74,12 +74,12 @@ func (c Candidate) Post() incus.InstancesPost {
 
 	devices := Devices(spec, c.Volumes)
 	c.Containers.Configure(spec, config, devices)
-	if c.Spot.Address.IsValid() {
-		devices = inventory.WithAddress(devices, c.Spot.Address)
+	if c.Placement.Address.IsValid() {
+		devices = inventory.WithAddress(devices, c.Placement.Address)
 	}
 	profiles := spec.Profiles
-	if c.Spot.Fence != "" {
-		profiles = append(slices.Clone(profiles), c.Spot.Fence)
+	if c.Placement.Fence != "" {
+		profiles = append(slices.Clone(profiles), c.Placement.Fence)
 	}
 
 	source := incus.InstanceSource{Type: "image", Fingerprint: c.Image.Fingerprint}
