@@ -10,43 +10,43 @@ import (
 
 // Keys of the tags on devices that the provider has adapted or added.
 const (
-	KeyFitted = TagPrefix + "fitted"  // the original values of the keys that the provider has changed, as JSON
-	KeyPartOf = TagPrefix + "part-of" // on an added device: the name of the configured device that it belongs to
+	KeyOriginalValues = TagPrefix + "fitted"  // the original values of the keys that the provider has changed, as JSON
+	KeyPartOf         = TagPrefix + "part-of" // on an added device: the name of the configured device that it belongs to
 )
 
-// Adapted returns a copy of device with the changes applied and the original values recorded in KeyFitted. An empty value removes its key.
-func Adapted(device, changes map[string]string) map[string]string {
+// AdaptDevice returns a copy of device with the changes applied and the original values recorded in KeyOriginalValues. An empty value removes its key.
+func AdaptDevice(device, changes map[string]string) map[string]string {
 	originals := map[string]string{}
 	for key := range changes {
 		originals[key] = device[key]
 	}
-	_ = json.Unmarshal([]byte(device[KeyFitted]), &originals) // if the device was adapted before, keep the first originals
-	text, _ := json.Marshal(originals)                        // can't fail for strings
+	_ = json.Unmarshal([]byte(device[KeyOriginalValues]), &originals) // if the device was adapted before, keep the first originals
+	text, _ := json.Marshal(originals)                                // can't fail for strings
 
 	device = withChanges(device, changes)
-	device[KeyFitted] = string(text)
+	device[KeyOriginalValues] = string(text)
 	return device
 }
 
-// AsWritten undoes Adapted: it returns the device as the user has configured it.
-func AsWritten(device map[string]string) map[string]string {
-	originals := map[string]string{KeyFitted: ""} // the empty value makes withChanges remove the tag itself
-	if device[KeyFitted] == "" || json.Unmarshal([]byte(device[KeyFitted]), &originals) != nil {
+// DeviceAsWritten undoes AdaptDevice: it returns the device as the user has configured it.
+func DeviceAsWritten(device map[string]string) map[string]string {
+	originals := map[string]string{KeyOriginalValues: ""} // the empty value makes withChanges remove the tag itself
+	if device[KeyOriginalValues] == "" || json.Unmarshal([]byte(device[KeyOriginalValues]), &originals) != nil {
 		return device
 	}
 	return withChanges(device, originals)
 }
 
-// AdaptedLike applies to a configured device the same changes that Adapted has made to an existing device.
-func AdaptedLike(existing, device map[string]string) map[string]string {
+// AdaptDeviceLike applies to a configured device the same changes that AdaptDevice has made to an existing device.
+func AdaptDeviceLike(existing, device map[string]string) map[string]string {
 	var changes map[string]string
-	if json.Unmarshal([]byte(existing[KeyFitted]), &changes) != nil {
+	if json.Unmarshal([]byte(existing[KeyOriginalValues]), &changes) != nil {
 		return device
 	}
 	for key := range changes { // the tag names the changed keys, but holds their original values
 		changes[key] = existing[key]
 	}
-	return Adapted(device, changes)
+	return AdaptDevice(device, changes)
 }
 
 // withChanges returns a copy of device with the changes applied, and without keys whose value is empty.

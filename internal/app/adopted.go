@@ -31,7 +31,7 @@ type FolderUse struct {
 // FolderUses returns the server folders that the given devices mount or have adopted. It leaves out system paths such as /etc.
 func FolderUses(owner string, devices map[string]map[string]string) (all []FolderUse) {
 	for _, device := range devices {
-		if folder, isData := ServerData(device); isData {
+		if folder, isData := ServerDataPath(device); isData {
 			all = append(all, FolderUse{Owner: owner, Path: folder})
 		} else if IsHostPath(device) && strings.HasPrefix(device["path"], adoptedPath+"/") {
 			all = append(all, FolderUse{Owner: owner, Path: device["source"], Adopted: true})

@@ -18,8 +18,8 @@ const (
 	KeyBackup = TagPrefix + "backup"
 	// KeyAgent is set on a backup agent and holds its settings, as JSON.
 	KeyAgent = TagPrefix + "agent"
-	// KeyThaws is set on a backup agent that resumes instances that were paused for a snapshot, once the deadline of the pause has passed.
-	KeyThaws = TagPrefix + "thaws"
+	// KeyResumesPaused is set on a backup agent that resumes instances that were paused for a snapshot, once the deadline of the pause has passed.
+	KeyResumesPaused = TagPrefix + "thaws"
 	// KeyRestoring is set on a volume from its restore until an apply succeeds. It names the backup that was restored.
 	KeyRestoring = TagPrefix + "restoring"
 	// KeyDownload is set on a volume that holds a downloaded backup for use as a restore point. It names the App or stack that was backed up.

@@ -17,8 +17,8 @@ type Scope struct {
 	// Each entry of Exclude is either a volume key, or a pattern that begins with a volume key or with one of Folders.
 	Exclude       []string `json:"exclude,omitempty"`
 	ExcludeCaches bool     `json:"exclude_caches,omitempty"`
-	// Shared is the stack's folder in shared storage (which all nodes can reach). It has a subfolder for each volume key, and is also listed in Folders.
-	Shared string `json:"shared,omitempty"`
+	// SharedFolder is the stack's folder in shared storage (which all nodes can reach). It has a subfolder for each volume key, and is also listed in Folders.
+	SharedFolder string `json:"shared,omitempty"`
 }
 
 // WithShared returns a copy of b that also covers folder, a stack's folder in shared storage. It returns b unchanged if backups are off or folder is empty.
@@ -27,7 +27,7 @@ func (b Backup) WithShared(folder string) Backup {
 		return b
 	}
 
-	b.Shared = folder
+	b.SharedFolder = folder
 	if !slices.Contains(b.Folders, folder) {
 		b.Folders = append(slices.Clone(b.Folders), folder)
 	}
@@ -35,11 +35,13 @@ func (b Backup) WithShared(folder string) Backup {
 }
 
 // IsShared reports whether source, a path or the name of a share, lies within s.Shared.
-func (s Scope) IsShared(source string) bool { return s.Shared != "" && Within(source, s.Shared) }
+func (s Scope) IsShared(source string) bool {
+	return s.SharedFolder != "" && PathIsWithin(source, s.SharedFolder)
+}
 
 // HasShare reports whether the backup covers the named share, or at least one folder on it.
 func (s Scope) HasShare(name string) bool {
-	return s.IsShared(name) || slices.ContainsFunc(s.Folders, func(folder string) bool { return Within(folder, name) })
+	return s.IsShared(name) || slices.ContainsFunc(s.Folders, func(folder string) bool { return PathIsWithin(folder, name) })
 }
 
 // Excludes reports whether the volume with the given key is excluded entirely.
@@ -50,7 +52,7 @@ func (s Scope) ExcludedIn(root string) (patterns []string) {
 	for _, entry := range s.Exclude {
 		if pattern, ok := strings.CutPrefix(entry, root+"/"); ok {
 			patterns = append(patterns, pattern)
-		} else if root == s.Shared && s.FolderOf(entry) == "" { // the entry begins with a volume key, which is a subfolder of Shared
+		} else if root == s.SharedFolder && s.FolderOf(entry) == "" { // the entry begins with a volume key, which is a subfolder of Shared
 			patterns = append(patterns, entry)
 		}
 	}
@@ -60,7 +62,7 @@ func (s Scope) ExcludedIn(root string) (patterns []string) {
 // FolderOf returns the entry of s.Folders that contains the server path source, or "" if there is none.
 func (s Scope) FolderOf(source string) string {
 	for _, folder := range s.Folders {
-		if Within(source, folder) {
+		if PathIsWithin(source, folder) {
 			return folder
 		}
 	}
@@ -70,9 +72,9 @@ func (s Scope) FolderOf(source string) string {
 // systemPath matches the paths that belong to the operating system, and so exist on a newly installed server too.
 var systemPath = regexp.MustCompile(`^/(dev|etc|lib|proc|run|sys|usr|var/run)(/|$)`)
 
-// ServerData returns the server path that a device mounts, if that path may hold the user's data. It returns false for system paths, for devices that
+// ServerDataPath returns the server path that a device mounts, if that path may hold the user's data. It returns false for system paths, for devices that
 // the provider has added itself (they have the tag KeyPartOf), and for devices that don't mount a server path.
-func ServerData(device map[string]string) (source string, ok bool) {
+func ServerDataPath(device map[string]string) (source string, ok bool) {
 	if !IsHostPath(device) || device[KeyPartOf] != "" || systemPath.MatchString(device["source"]) {
 		return "", false
 	}

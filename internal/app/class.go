@@ -28,8 +28,8 @@ func (c Class) String() string { return classNames[c] }
 // Peers reports whether the replicas form a cluster that replicates data, such as PostgreSQL or etcd.
 func (c Class) Peers() bool { return c == Asymmetric || c == QuorumMember }
 
-// Rolls reports whether the class uses rolling updates: replicas are replaced one at a time, and old and new instances run together.
-func (c Class) Rolls() bool { return !c.Atomic() && c != ExclusiveHolder }
+// AllowsRolling reports whether the class uses rolling updates: replicas are replaced one at a time, and old and new instances run together.
+func (c Class) AllowsRolling() bool { return !c.Atomic() && c != ExclusiveHolder }
 
 // Atomic reports whether all replicas are rolled back if one fails. Rollouts of other classes stop at the failed
 // replica.

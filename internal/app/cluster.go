@@ -15,15 +15,15 @@ import (
 
 // Keys of the tags of fences, links, and workloads that move between nodes.
 const (
-	KeyFence      = TagPrefix + "fence"       // on a fence: <project>/<stack>
-	KeyAbandoned  = TagPrefix + "abandoned"   // on a fence whose node the stack has abandoned: an inventory.Abandoned, as JSON
-	KeyMove       = TagPrefix + "move"        // on the volumes of a stack that is moving to another node; see volume.Transfer
-	KeyAvoids     = TagPrefix + "avoids"      // on an instance of an App: the nodes that were drained when it was created
-	KeyLink       = TagPrefix + "link"        // on a link: the name of its bridge
-	KeyLinkOf     = TagPrefix + "link-of"     // on a link: the name of its stack, or the result of NetworkOwner
-	KeyLinkBuild  = TagPrefix + "link-build"  // on a link: the digest of its program
-	KeyLinkKey    = TagPrefix + "link-key"    // on a link: its public key
-	KeyLinkConfig = TagPrefix + "link-config" // on a link: the digest of the link.Config that it last received
+	KeyFence        = TagPrefix + "fence"       // on a fence: <project>/<stack>
+	KeyAbandoned    = TagPrefix + "abandoned"   // on a fence whose node the stack has abandoned: an inventory.Abandoned, as JSON
+	KeyMove         = TagPrefix + "move"        // on the volumes of a stack that is moving to another node; see volume.Transfer
+	KeyAvoidedNodes = TagPrefix + "avoids"      // on an instance of an App: the nodes that were drained when it was created
+	KeyLink         = TagPrefix + "link"        // on a link: the name of its bridge
+	KeyLinkOf       = TagPrefix + "link-of"     // on a link: the name of its stack, or the result of NetworkOwner
+	KeyLinkBuild    = TagPrefix + "link-build"  // on a link: the digest of its program
+	KeyLinkKey      = TagPrefix + "link-key"    // on a link: its public key
+	KeyLinkConfig   = TagPrefix + "link-config" // on a link: the digest of the link.Config that it last received
 )
 
 // KeyNetwork marks the bridge of a homelabops_network.

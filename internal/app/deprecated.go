@@ -8,12 +8,12 @@ import (
 )
 
 // This file keeps the provider compatible with instances and volumes whose tags were written in format 0, the first version of the stored data. It
-// is the only code that reads such tags: Current converts them in memory, so that all other code sees the current format.
+// is the only code that reads such tags: InCurrentFormat converts them in memory, so that all other code sees the current format.
 
 // DeprecatedReplicaVariable is the former name of the variable HOMELABOPS_REPLICA. Instances get both.
 const DeprecatedReplicaVariable = "HOMELABOPS_MEMBER"
 
-// Format0Hash is the prefix with which Current marks a hash from format 0. Such a hash can't be converted without the App's configuration.
+// Format0Hash is the prefix with which InCurrentFormat marks a hash from format 0. Such a hash can't be converted without the App's configuration.
 const Format0Hash = "0:"
 
 // Keys of the tags that exist only in format 0.
@@ -29,9 +29,9 @@ func IsFormat0(config map[string]string) bool {
 	return !hasCurrentTags && (config[keyMember] != "" || config[keyHot] != "")
 }
 
-// Current returns the configuration of an instance or a volume with its tags converted to the current format. It never modifies config, and returns
+// InCurrentFormat returns the configuration of an instance or a volume with its tags converted to the current format. It never modifies config, and returns
 // the same map if there is nothing to convert. A tag that can't be parsed is kept, so that the code that reads it can report the error.
-func Current(config map[string]string) map[string]string {
+func InCurrentFormat(config map[string]string) map[string]string {
 	if !IsFormat0(config) {
 		return config
 	}
@@ -50,7 +50,7 @@ func Current(config map[string]string) map[string]string {
 
 	convertJSONTag(converted, KeyUpstreams, convertUpstreams)
 	convertJSONTag(converted, KeyLoading, convertUpstreams)
-	convertJSONTag(converted, KeyHeld, func(held map[string]any) { convertSuspension(held, config) })
+	convertJSONTag(converted, KeySuspension, func(held map[string]any) { convertSuspension(held, config) })
 
 	// Format 0 named the upstreams (the Apps that this App depends on) inside the tag KeyBinding. They now have their own tag.
 	var binding struct{ Upstreams map[string]string }
@@ -86,7 +86,7 @@ func convertUpstreams(upstreams map[string]map[string]any) {
 	}
 }
 
-// convertSuspension converts the value of KeyHeld, which holds the settings to restore on a suspended instance. It adds the instance's MAC addresses
+// convertSuspension converts the value of KeySuspension, which holds the settings to restore on a suspended instance. It adds the instance's MAC addresses
 // to these settings: format 0 left them on the suspended instance, but a resumed update changes them.
 func convertSuspension(held map[string]any, config map[string]string) {
 	autostart, ok := held["autostart"]

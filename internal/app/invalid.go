@@ -26,8 +26,8 @@ func (t InvalidTag) Explain(project, instance string) string {
 
 // InvalidTags returns the tags of an instance that can't be parsed.
 func InvalidTags(config map[string]string) []InvalidTag {
-	const removeTag = ""     // as the repaired value
-	config = Current(config) // converts the tags of older providers
+	const removeTag = ""             // as the repaired value
+	config = InCurrentFormat(config) // converts the tags of older providers
 	var all []InvalidTag
 	check := func(key string, valid bool, repaired string) {
 		if !valid {

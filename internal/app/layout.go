@@ -12,7 +12,7 @@ const (
 // KeyRebuilds is set on an instance that replaces a broken cluster member whose volumes must be kept. It holds the name of the broken member.
 const KeyRebuilds = TagPrefix + "rebuilds"
 
-// AnyNode is a special entry in the tag KeyAvoids, which lists the nodes that were drained when an instance was created. It marks an instance that
+// AnyNode is a special entry in the tag KeyAvoidedNodes, which lists the nodes that were drained when an instance was created. It marks an instance that
 // shares its node with another replica only because no other node was available.
 const AnyNode = "*"
 

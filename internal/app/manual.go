@@ -1,4 +1,4 @@
 package app
 
-// Manual is the base URL of the user documentation, the repository's docs/ folder. Messages append the path of a page to it.
-const Manual = "https://github.com/homelabops/terraform-provider-homelabops/blob/main/docs/"
+// ManualURL is the base URL of the user documentation, the repository's docs/ folder. Messages append the path of a page to it.
+const ManualURL = "https://github.com/homelabops/terraform-provider-homelabops/blob/main/docs/"

@@ -1,4 +1,4 @@
 package app
 
-// OwnerOf returns the name of the stack that an instance, a volume or a network belongs to, given its configuration. It returns "" if there is none.
-func OwnerOf(config map[string]string) string { return config[KeyStack] }
+// StackOf returns the name of the stack that an instance, a volume or a network belongs to, given its configuration. It returns "" if there is none.
+func StackOf(config map[string]string) string { return config[KeyStack] }

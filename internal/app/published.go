@@ -126,8 +126,8 @@ func (p Published) String() string {
 	return text
 }
 
-// Wildcard reports whether p listens on all addresses of one IP version, or of both.
-func (p Published) Wildcard() bool { return !p.Address.IsValid() || p.Address.IsUnspecified() }
+// IsWildcard reports whether p listens on all addresses of one IP version, or of both.
+func (p Published) IsWildcard() bool { return !p.Address.IsValid() || p.Address.IsUnspecified() }
 
 // Has reports whether p's range includes the given server port.
 func (p Published) Has(protocol string, port int) bool {
@@ -141,7 +141,7 @@ func (p Published) Overlaps(q Published) bool {
 	}
 
 	eitherOnAllAddresses := !p.Address.IsValid() || !q.Address.IsValid()
-	wildcardCoversOther := (p.Wildcard() || q.Wildcard()) && p.Address.Is4() == q.Address.Is4()
+	wildcardCoversOther := (p.IsWildcard() || q.IsWildcard()) && p.Address.Is4() == q.Address.Is4()
 	return eitherOnAllAddresses || p.Address == q.Address || wildcardCoversOther
 }
 
@@ -154,7 +154,7 @@ func (p Published) Loopback() (netip.Addr, bool) {
 	switch {
 	case p.Address.IsLoopback():
 		return p.Address, true
-	case !p.Wildcard() || p.Count > MaxRelayed || p.HasDHCP():
+	case !p.IsWildcard() || p.Count > MaxRelayed || p.HasDHCP():
 		return netip.Addr{}, false
 	case p.Address.Is6():
 		return netip.IPv6Loopback(), true

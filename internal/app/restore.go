@@ -15,14 +15,14 @@ const (
 	KeyJournal = TagPrefix + "journal"
 	// KeyJournalApps lists the Apps that KeyJournal concerns, separated by commas.
 	KeyJournalApps = TagPrefix + "journal-apps"
-	// KeyReturn is set on the new members of a cluster (such as PostgreSQL) while its return to a restore point is unfinished. It doesn't name that
+	// KeyPendingReturn is set on the new members of a cluster (such as PostgreSQL) while its return to a restore point is unfinished. It doesn't name that
 	// restore point, but the new one that will preserve the data of the cluster that is being replaced.
-	KeyReturn = TagPrefix + "return"
+	KeyPendingReturn = TagPrefix + "return"
 	// KeyPoint is set on a volume that is part of a cluster's restore point, and describes that restore point.
 	KeyPoint = TagPrefix + "point"
 )
 
-// Restores returns the names of the upstream Apps in an instance's tag KeyRestores.
-func Restores(config map[string]string) []string {
+// RestoreUpstreams returns the names of the upstream Apps in an instance's tag KeyRestores.
+func RestoreUpstreams(config map[string]string) []string {
 	return strings.FieldsFunc(config[KeyRestores], func(r rune) bool { return r == ',' })
 }

@@ -6,13 +6,13 @@ import "net/netip"
 
 // Keys of the tags of a stack's instances, volumes and network.
 const (
-	KeyStack   = TagPrefix + "stack"   // name of the stack
-	KeyService = TagPrefix + "service" // name of the service in the Compose file
-	KeyEnds    = TagPrefix + "ends"    // MayEnd or MustEnd; without this tag, the main process must keep running
-	KeyContent = TagPrefix + "content" // digest of the files that the service receives; unlike other tags, it changes only with a new instance
-	KeyNamed   = TagPrefix + "named"   // for volumes: the name that Docker would give this named volume
-	KeyData    = TagPrefix + "data"    // for volumes: the database software that last used the volume, such as "PostgreSQL 17.5"
-	KeyCopied  = TagPrefix + "copied"  // for volumes: digests of the files that were copied from a folder, by path, as JSON
+	KeyStack      = TagPrefix + "stack"   // name of the stack
+	KeyService    = TagPrefix + "service" // name of the service in the Compose file
+	KeyExitPolicy = TagPrefix + "ends"    // MayEnd or MustEnd; without this tag, the main process must keep running
+	KeyContent    = TagPrefix + "content" // digest of the files that the service receives; unlike other tags, it changes only with a new instance
+	KeyDockerName = TagPrefix + "named"   // for volumes: the name that Docker would give this named volume
+	KeyDatabase   = TagPrefix + "data"    // for volumes: the database software that last used the volume, such as "PostgreSQL 17.5"
+	KeyCopied     = TagPrefix + "copied"  // for volumes: digests of the files that were copied from a folder, by path, as JSON
 )
 
 // KeyHistory is the volume tag that lists the image builds that have most recently run on the volume, as JSON; see plan.History.
@@ -36,7 +36,7 @@ const (
 	KeyRestartable = TagPrefix + "own-init"  // "true" if Incus restarts the instance although its program may end, for `restart: on-failure`
 )
 
-// Values of KeyEnds.
+// Values of KeyExitPolicy.
 const (
 	MayEnd  = "may"  // the instance is also healthy if its main process has exited with status 0
 	MustEnd = "must" // the instance is healthy only after its main process has exited with status 0

@@ -9,11 +9,11 @@ const (
 	LogProgress = "progress" // marks a step that is logged repeatedly during a long operation
 )
 
-// IsStep returns the log fields for a step that is shown with its log message.
-func IsStep() map[string]any { return Step("") }
+// StepLogFields returns the log fields for a step that is shown with its log message.
+func StepLogFields() map[string]any { return Step("") }
 
 // Step returns the log fields for a step that is shown with the given text instead of its log message.
 func Step(text string) map[string]any { return map[string]any{LogStep: text} }
 
-// IsProgress returns the log fields for a progress message, which is shown only if no other step has been shown for a while.
-func IsProgress() map[string]any { return map[string]any{LogStep: "", LogProgress: true} }
+// ProgressLogFields returns the log fields for a progress message, which is shown only if no other step has been shown for a while.
+func ProgressLogFields() map[string]any { return map[string]any{LogStep: "", LogProgress: true} }

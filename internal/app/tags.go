@@ -39,7 +39,7 @@ const (
 	KeyVolume     = TagPrefix + "volume"    // for custom volumes: key in the resource's volumes argument
 	KeyRetain     = TagPrefix + "retain"    // for custom volumes: "false" if the volume is deleted with the App
 	KeyCopyOf     = TagPrefix + "copy-of"   // for custom volumes that were copied from another pool or node: location of the original
-	KeyHeld       = TagPrefix + "held"      // for suspended instances: their previous settings, as JSON; see inventory.Suspension
+	KeySuspension = TagPrefix + "held"      // for suspended instances: their previous settings, as JSON; see inventory.Suspension
 	KeyFound      = TagPrefix + "found"     // for a replica's first instance: name of the volume snapshot taken before the instance first started
 	KeyDemoted    = TagPrefix + "demoted"   // "true" if the provider has turned an active instance back into a candidate
 	KeyCreating   = TagPrefix + "creating"  // for the App's first instance: "true" until the whole App has been created
@@ -48,7 +48,7 @@ const (
 // Keys of the tags about starts and stops. An instance without them has the defaults.
 const (
 	KeyStopTimeout = TagPrefix + "stop-timeout" // the argument stop_timeout, in seconds
-	KeyPaused      = TagPrefix + "paused"       // restarts are off for a stop, or until a commit: the instance's previous boot.autorestart, or "unset"
+	KeyRestartsOff = TagPrefix + "paused"       // restarts are off for a stop, or until a commit: the instance's previous boot.autorestart, or "unset"
 	KeyStartup     = TagPrefix + "startup"      // seconds from the instance's first start until it was healthy
 	KeyOrder       = TagPrefix + "order"        // <key>=<value> pairs: the boot.* keys that the provider has derived from upstreams
 )
@@ -141,7 +141,7 @@ func ParseTags(config map[string]string) (tags Tags, ok bool, err error) {
 	if config[KeyApp] == "" {
 		return Tags{}, false, nil
 	}
-	config = Current(config)
+	config = InCurrentFormat(config)
 	if invalid := InvalidTags(config); len(invalid) > 0 {
 		config = maps.Clone(config)
 		for _, tag := range invalid {
@@ -177,7 +177,7 @@ func UsesTag(apps map[string]string) string {
 // Uses returns the Apps that an instance depends on, keyed by upstream name.
 func Uses(config map[string]string) map[string]string {
 	apps := map[string]string{}
-	for pair := range strings.SplitSeq(Current(config)[KeyUses], ",") {
+	for pair := range strings.SplitSeq(InCurrentFormat(config)[KeyUses], ",") {
 		if name, other, ok := strings.Cut(pair, "="); ok {
 			apps[name] = other
 		}

@@ -16,10 +16,10 @@ type Warning struct {
 	Brief string // a short form of Text for the monitor's alerts, such as "has failed"
 	Kind  WarningKind
 
-	// Limits names a service if the warning describes a limitation of its updates. Each plan that replaces that service shows the warning again.
-	Limits string
-	// OfImage marks a warning about the image's metadata. A caller that reads the image itself drops the warning and reports its own.
-	OfImage bool
+	// LimitedService names a service if the warning describes a limitation of its updates. Each plan that replaces that service shows the warning again.
+	LimitedService string
+	// IsAboutImage marks a warning about the image's metadata. A caller that reads the image itself drops the warning and reports its own.
+	IsAboutImage bool
 	// WithoutEffect marks a warning that explains why an edit of the configuration results in no planned change.
 	WithoutEffect bool
 	// UnlessRolledBack marks a warning about a change that a rollback undoes. The warning is dropped after a rollback.
@@ -31,10 +31,10 @@ type WarningKind int
 
 // Values of WarningKind.
 const (
-	Always   WarningKind = iota // shown by every plan, as a separate warning
-	Once                        // concerns a configuration that may well be intended, so plans stop showing it after an apply
-	Downtime                    // announces the downtime of an update, or that there will be none
-	Routine                     // describes an ordinary update; becomes a paragraph of the Downtime warning if there is one
+	ShownAlways    WarningKind = iota // shown by every plan, as a separate warning
+	ShownOnce                         // concerns a configuration that may well be intended, so plans stop showing it after an apply
+	DowntimeNotice                    // announces the downtime of an update, or that there will be none
+	RoutineNotice                     // describes an ordinary update; becomes a paragraph of the DowntimeNotice warning if there is one
 )
 
 // The homelabops command sees warnings only as text in Terraform's output. It recognizes them by these titles and phrases, so the provider must use
@@ -59,7 +59,7 @@ const (
 	CrashTitle       = "Keeps crashing"
 )
 
-// Warningf returns a warning of the kind Always.
+// Warningf returns a warning of the kind ShownAlways.
 func Warningf(title, format string, args ...any) Warning {
 	return Warning{Title: title, Text: fmt.Sprintf(format, args...)}
 }

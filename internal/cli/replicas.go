@@ -25,7 +25,7 @@ type replica struct {
 }
 
 // workloadName returns the name of the Terraform resource (stack, App or instance) that the replica belongs to.
-func (r replica) workloadName() string { return cmp.Or(app.OwnerOf(r.Config), r.Tags.App) }
+func (r replica) workloadName() string { return cmp.Or(app.StackOf(r.Config), r.Tags.App) }
 
 // service returns the replica's Compose service, or "" if it is not part of a stack.
 func (r replica) service() string { return r.Config[app.KeyService] }

@@ -33,8 +33,8 @@ func Check(ctx context.Context, e *rollout.Engine, goal Goal, apps []rollout.Pla
 		for _, p := range more {
 			// A warning that the sandbox differs from the live Apps is normally shown only once. It limits what a rehearsal proves, so show it with each
 			// update that is rehearsed.
-			if rehearses && p.Kind == app.Once {
-				p.Kind = app.Routine
+			if rehearses && p.Kind == app.ShownOnce {
+				p.Kind = app.RoutineNotice
 			}
 			problems = append(problems, p)
 		}
@@ -43,7 +43,7 @@ func Check(ctx context.Context, e *rollout.Engine, goal Goal, apps []rollout.Pla
 	problems = slices.Concat(problems, unprotectedDataWarnings(apps), foreignDataWarnings(apps), lostWriteWarnings(apps), follow.VersionWarnings(ctx, e, apps))
 	if rehearses {
 		problems = append(problems, inventory.Warning("Update is rehearsed", "the new version first starts in a sandbox, on a copy of the data. "+
-			"If it fails there, the old version is never stopped").As(app.Routine))
+			"If it fails there, the old version is never stopped").As(app.RoutineNotice))
 	}
 	if want.Rollout.DiscardsFailedData {
 		problems = append(problems, inventory.Warning("A rollback keeps no copy", "with rollout.keep_failed_data = false, a rollback discards what clients "+
@@ -129,7 +129,7 @@ func lostWriteWarnings(apps []rollout.Planned) []inventory.Problem {
 	found := warning("a rollback also undoes what these clients write during the update: %s")
 	// Unless other stacks use a database of this group, the client is most likely a proxy, so the warning is only a routine remark.
 	if !slices.ContainsFunc(apps, func(a rollout.Planned) bool { return a.Want.Neighbours.OfDatabase }) {
-		found.Kind = app.Routine
+		found.Kind = app.RoutineNotice
 	}
 	return []inventory.Problem{found}
 }

@@ -139,7 +139,7 @@ func rollOut(ctx context.Context, o *operation) (err error) {
 func (o *operation) addRolloutWarnings(results []rollout.Result) {
 	for _, result := range results {
 		for _, w := range result.Warnings {
-			if o.Stack == nil || !w.OfImage { // a stack inspects its images itself, and reports its own warnings about them
+			if o.Stack == nil || !w.IsAboutImage { // a stack inspects its images itself, and reports its own warnings about them
 				o.Warnings.Add(w)
 			}
 		}

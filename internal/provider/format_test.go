@@ -97,7 +97,7 @@ func TestEditedTagIsExplainedAndTheAppCanBeDestroyed(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ key, value string }{
 		{app.KeyGeneration, "first"}, {app.KeyGeneration, "7"}, {app.KeyGeneration, ""}, {app.KeyReplica, ""}, {app.KeyReplica, "3"},
-		{app.KeyPhase, "done"}, {app.KeyTerm, "x"}, {app.KeyFormat, "one"}, {app.KeyHeld, "{"}, {app.KeySpec, "x"}, {app.KeyType, "nginx"},
+		{app.KeyPhase, "done"}, {app.KeyTerm, "x"}, {app.KeyFormat, "one"}, {app.KeySuspension, "{"}, {app.KeySpec, "x"}, {app.KeyType, "nginx"},
 		{app.KeyPhase, "candidate"}, {app.KeyApp, "shop"},
 	} {
 		t.Run(c.key+"="+c.value, func(t *testing.T) {
@@ -108,7 +108,7 @@ func TestEditedTagIsExplainedAndTheAppCanBeDestroyed(t *testing.T) {
 			before, _ := w.Incus.Instance("web")
 			right := before.Config[c.key]
 			command := fmt.Sprintf("`incus config set web %s=%s --project default`", c.key, right)
-			if c.key == app.KeyTerm || c.key == app.KeyFormat || c.key == app.KeyHeld {
+			if c.key == app.KeyTerm || c.key == app.KeyFormat || c.key == app.KeySuspension {
 				right, command = "", fmt.Sprintf("`incus config unset web %s --project default`", c.key)
 			}
 			w.SetTag("web", c.key, c.value)

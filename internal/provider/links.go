@@ -51,5 +51,5 @@ func resolveAttributes(attributes []*tfprotov6.SchemaAttribute) {
 }
 
 func resolveLinks(markdown string) string {
-	return strings.ReplaceAll(markdown, "](../", "]("+app.Manual)
+	return strings.ReplaceAll(markdown, "](../", "]("+app.ManualURL)
 }

@@ -183,7 +183,7 @@ func CheckPath(p string) error {
 		return fmt.Errorf("path %q is invalid: use a path below /, without double slashes, trailing slashes or folders named \".\" or \"..\"", p)
 	}
 	for _, folder := range shadowed {
-		if app.Within(p, folder) {
+		if app.PathIsWithin(p, folder) {
 			return fmt.Errorf("path %q is in %s, which the kernel provides: use another folder", p, folder)
 		}
 	}

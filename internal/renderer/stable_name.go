@@ -13,7 +13,7 @@ func checkStableName(r Renderer, a App) []Problem {
 		class = c.Class(a)
 	}
 
-	if !a.StableName || !class.Rolls() {
+	if !a.StableName || !class.AllowsRolling() {
 		return nil
 	}
 	return []Problem{{"stable_name", "Stable name not supported", fmt.Sprintf("In this App of type %s, a new instance joins the cluster "+

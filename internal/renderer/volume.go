@@ -24,7 +24,7 @@ func (a App) Volume(name string) (Volume, bool) {
 func (a App) VolumeAt(p string) (Volume, bool) {
 	var found Volume
 	for _, v := range a.Volumes {
-		if mount := path.Clean(v.Path); app.Within(p, mount) {
+		if mount := path.Clean(v.Path); app.PathIsWithin(p, mount) {
 			if len(mount) > len(path.Clean(found.Path)) || found.Path == "" {
 				found = v
 			}

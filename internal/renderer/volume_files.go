@@ -45,7 +45,7 @@ func checkVolumeFiles(r Renderer, a App) []Problem {
 			continue
 		case f.Path == path.Clean(v.Path):
 			reason = "the volume is mounted at this path. Choose a path below it"
-		case clustered || r.Type().Class.Rolls():
+		case clustered || r.Type().Class.AllowsRolling():
 			reason = fmt.Sprintf("Apps of type %s manage the contents of their volumes. Choose a path outside the volume", r.Type().Name)
 		case v.Shared:
 			reason = "the volume is shared, so other instances may be using it. Choose a path outside the volume, or remove shared"

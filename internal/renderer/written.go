@@ -23,7 +23,7 @@ func (w WrittenPaths) Of(at string) string { return cmp.Or(w[at], at) }
 // app.KeyPartOf). The result is then based on the written path of that folder.
 func (w WrittenPaths) OfDevice(devices map[string]map[string]string, name string) string {
 	at := devices[name]["path"]
-	parentPath := app.AsWritten(devices[devices[name][app.KeyPartOf]])["path"]
+	parentPath := app.DeviceAsWritten(devices[devices[name][app.KeyPartOf]])["path"]
 	if parentPath == "" {
 		return w.Of(at)
 	}

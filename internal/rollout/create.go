@@ -208,8 +208,8 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 	c.Tags[listing.Key] = listing.WithClosed(r.want.Listing, r.want.ClosesRoutes)
 	c.Tags[app.KeyRestored] = r.plan.RestorePoint
 	c.Tags[app.KeyRejected] = r.rejectedTag(rep)
-	c.Tags[app.KeyReturn] = r.undoPoint
-	c.Tags[app.KeyAvoids] = r.avoidsTag(rep)
+	c.Tags[app.KeyPendingReturn] = r.undoPoint
+	c.Tags[app.KeyAvoidedNodes] = r.avoidsTag(rep)
 	c.Tags[app.KeyRebuilds] = rep.rebuildsTag()
 	c.Tags[launcher.ClosedKey] = r.closedPortsTag(rep)
 	if rep.Current == nil && r.want.App.IsService() {

@@ -38,7 +38,7 @@ func (r *run) checkDatabase(ctx context.Context, rep *replica) error {
 		IsRestore:    r.plan.RestorePoint != "",                    // the apply goes back to a restore point
 	}
 	err := retry.WhileTemporary(ctx, r.Clock, func() error { return start.Check(ctx, r.Incus.UseTarget("")) })
-	programMayExit := rep.next.App.Config[app.KeyEnds] != ""
+	programMayExit := rep.next.App.Config[app.KeyExitPolicy] != ""
 	switch {
 	case errors.Is(err, database.ErrInitialized):
 		return refusedError{err}

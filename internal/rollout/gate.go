@@ -114,7 +114,7 @@ func (r *run) startRetries(rep *replica) int {
 // result of the health checks. If they have failed, a hidden volume or file may be the cause, so both errors are returned.
 func (r *run) checkMounts(ctx context.Context, rep *replica, gateErr error) error {
 	cannotDiagnose := gateErr != nil && (!errors.As(gateErr, new(health.GateError)) || rep.next.Seen == nil)
-	mayHaveExited := gateErr == nil && rep.next.App.Config[app.KeyEnds] != "" // the tag allows the program to exit
+	mayHaveExited := gateErr == nil && rep.next.App.Config[app.KeyExitPolicy] != "" // the tag allows the program to exit
 	if cannotDiagnose || mayHaveExited {
 		return gateErr
 	}

@@ -46,13 +46,13 @@ func (e *Engine) Halt(ctx context.Context, name string, prior inventory.App) (ap
 
 // halt tags an instance so that it doesn't start at boot, and then stops it.
 func (s *scope) halt(ctx context.Context, i *inventory.Instance) error {
-	// app.KeyEnds marks a program that is allowed to exit. A suspended instance was stopped by an update to make way for its replacement.
-	hasEnded := !i.Running() && i.Config[app.KeyEnds] != "" && !app.IsTrue(i.Config[inventory.BootKey])
+	// app.KeyExitPolicy marks a program that is allowed to exit. A suspended instance was stopped by an update to make way for its replacement.
+	hasEnded := !i.Running() && i.Config[app.KeyExitPolicy] != "" && !app.IsTrue(i.Config[inventory.BootKey])
 	if hasEnded || i.Suspended { // already stopped, and not started at boot
 		return nil
 	}
 
-	s.log(ctx, "stop "+i.Name, app.IsStep())
+	s.log(ctx, "stop "+i.Name, app.StepLogFields())
 	if err := s.instances.Tag(ctx, i.Name, i.Description, inventory.Halt(i.Config)); err != nil {
 		return err
 	}

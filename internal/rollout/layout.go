@@ -50,7 +50,7 @@ func (r *run) layoutTag() string {
 func (r *run) checkTag(ctx context.Context, rep *replica, config map[string]string) string {
 	isHelper := app.IsAgent(config) || config[app.KeyLinkOf] != ""
 	checksItself := instance.IsWatched(config)
-	isCluster := r.plan.Class.Rolls()
+	isCluster := r.plan.Class.AllowsRolling()
 	if isHelper || checksItself || isCluster || r.want.App.IsService() {
 		return ""
 	}
@@ -64,7 +64,7 @@ func (r *run) monitoringTags(ctx context.Context, rep *replica, config map[strin
 	return map[string]string{launcher.WatchKey: watch.Text(), app.KeyCheck: r.checkTag(ctx, rep, config), app.KeyLayout: r.layoutTag()}
 }
 
-// avoidsTag returns the value of app.KeyAvoids for a replica's new instance. The tag explains why replicas may share a node: it lists the drained
+// avoidsTag returns the value of app.KeyAvoidedNodes for a replica's new instance. The tag explains why replicas may share a node: it lists the drained
 // nodes, and includes app.AnyNode if the instance shares its node only because no better node was available.
 func (r *run) avoidsTag(rep *replica) string {
 	if r.site.Mode != fleet.Cluster {

@@ -24,7 +24,7 @@ func (e *Engine) arrangeBoot(ctx context.Context, before inventory.App, warn fun
 		formerUpstreams = slices.AppendSeq(formerUpstreams, maps.Values(app.Uses(i.Config)))
 	}
 	// Revoke only for a standalone App, which has no owner. A stack's service has no access to revoke, because its upstreams only set the start order.
-	if i := before.First(); i == nil || app.OwnerOf(i.Config) == "" {
+	if i := before.First(); i == nil || app.StackOf(i.Config) == "" {
 		e.revokeAccess(ctx, before, formerUpstreams, warn)
 	}
 

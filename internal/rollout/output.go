@@ -96,7 +96,7 @@ const notHealthyTitle = "Not healthy"
 // checks their members; see MarkFaults.
 func (e *Engine) WarnIfUnhealthy(ctx context.Context, kind renderer.Renderer, want plan.DesiredState) app.Warnings {
 	const tries = 3
-	if class, _ := plan.ClassOf(kind, want.App); class.Rolls() { // a cluster
+	if class, _ := plan.ClassOf(kind, want.App); class.AllowsRolling() { // a cluster
 		return nil
 	}
 

@@ -102,7 +102,7 @@ func (g *group) startUpstreams(ctx context.Context, upstreams []inventory.App) e
 	for _, a := range upstreams {
 		ownsUpstream := func(r *run) bool { return r.want.App.Restore[a.Name] }
 		r := g.runs[slices.IndexFunc(g.runs, ownsUpstream)]
-		r.log(ctx, "start upstream App "+a.Name, app.IsStep())
+		r.log(ctx, "start upstream App "+a.Name, app.StepLogFields())
 		change, timeout := changeOf(r), r.want.Rollout.RollbackTimeout()
 		change.Want.Health.Interval = min(change.Want.Health.Interval, upstreamCheckInterval)
 		err := retry.WhileTemporary(ctx, r.Clock, func() error { return r.pointStore().StartApp(ctx, a.Name) })

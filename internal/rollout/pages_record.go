@@ -86,7 +86,7 @@ func (r *run) warnOfPages(ctx context.Context, rep *replica) {
 	if len(results.Doubts) > 0 { // differences that a working version could also show
 		r.warn(page.ChangedTitle, "%s: %s. Check that the application works and has its data. If not, %s. See %s",
 			rep.next.Name, strings.Join(verdict.Texts(results.Doubts), ", and "), r.undoAdvice(ctx, rep),
-			app.Manual+"guides/failed-updates.md#the-update-passed-but-the-application-is-broken")
+			app.ManualURL+"guides/failed-updates.md#the-update-passed-but-the-application-is-broken")
 	}
 }
 

@@ -21,7 +21,7 @@ func (e *Engine) RestorePoints(ctx context.Context, owner string, apps ...string
 	return e.PointStore().List(ctx, owner, apps)
 }
 
-// OwnerOf returns the name of the App or stack to which a group's restore points belong.
+// StackOf returns the name of the App or stack to which a group's restore points belong.
 func OwnerOf(wants []plan.Request) string { return restore.PlannedApp{Want: wants[0]}.Owner() }
 
 // ReadLive reads the current instances and volumes of a group, including those of the upstream Apps whose data is part of its restore points.

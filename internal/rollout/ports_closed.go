@@ -235,7 +235,7 @@ func (g *group) closedPortsTexts(ctx context.Context) []string {
 	if len(facts) == 0 {
 		return nil
 	}
-	return []string{strings.Join(facts, " ") + " If the new version needs such a port, see " + app.Manual + "guides/rollout-rules.md#closed-ports"}
+	return []string{strings.Join(facts, " ") + " If the new version needs such a port, see " + app.ManualURL + "guides/rollout-rules.md#closed-ports"}
 }
 
 // othersWithClosedPorts returns the names of the instances outside the group whose ports another update keeps closed.

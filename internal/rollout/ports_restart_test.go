@@ -48,7 +48,7 @@ func (s *sim) expectServingWithRestarts(version string, port int) {
 
 	i := all[0]
 	s.leadsTo("in the end", port, i.Name)
-	if i.Config[renderer.RestartKey] != "true" || i.Config[app.KeyPaused] != "" {
+	if i.Config[renderer.RestartKey] != "true" || i.Config[app.KeyRestartsOff] != "" {
 		s.T.Errorf("the restarts of %s are still paused: %v", i.Name, i.Config)
 	}
 }
@@ -96,7 +96,7 @@ func (s *sim) crashWhileThePortChanges(name string) rollout.Result {
 	s.T.Helper()
 	crashed := false
 	s.Server.Meanwhile(0, incustest.Any, func(context.Context) bool {
-		if i, _ := s.Server.Instance(name); i.Config[app.KeyPaused] != "" {
+		if i, _ := s.Server.Instance(name); i.Config[app.KeyRestartsOff] != "" {
 			s.Server.Crash(name)
 			crashed = true
 		}

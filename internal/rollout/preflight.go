@@ -173,7 +173,7 @@ func (r *run) waitForUpstreams(ctx context.Context) error {
 		if r.group.Point.Has(name) { // it may be broken by data that the rollout restores
 			continue
 		}
-		r.log(ctx, "wait until upstream "+name+" is healthy", app.IsStep())
+		r.log(ctx, "wait until upstream "+name+" is healthy", app.StepLogFields())
 		switch err := preflight.AwaitUpstream(ctx, changeOf(r), name, deadline); {
 		case err != nil && ctx.Err() != nil:
 			return r.unchangedFailure(nil, "start the rollout", err)

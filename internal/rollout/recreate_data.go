@@ -90,7 +90,7 @@ func takeRestorePoint(r *run, ctx context.Context) (err error) {
 	}
 
 	for _, a := range slices.Backward(g.Upstreams) {
-		step("stop upstream App "+a.Name, app.IsStep(), func(ctx context.Context) error { return points.Stop(ctx, a) })
+		step("stop upstream App "+a.Name, app.StepLogFields(), func(ctx context.Context) error { return points.Stop(ctx, a) })
 	}
 	for _, n := range g.newInstances() {
 		if n.rep.Action == plan.Replace && nextImage(n.run).DiffersFrom(n.rep.Current) {
@@ -102,7 +102,7 @@ func takeRestorePoint(r *run, ctx context.Context) (err error) {
 	existing, added := g.instanceNames()
 	var logFields map[string]any
 	if len(existing) > 0 { // don't show this step for a new stack, where the user expects no restore point
-		logFields = app.IsStep()
+		logFields = app.StepLogFields()
 	}
 	step("take restore point "+g.Point.Name, logFields, func(ctx context.Context) error {
 		return points.TakeBeside(ctx, g.Point, g.volumeUsers(), g.earlySnapshots.result())
@@ -118,7 +118,7 @@ func takeRestorePoint(r *run, ctx context.Context) (err error) {
 		return points.Open(ctx, firstToStart, journal)
 	})
 	if g.Target != nil {
-		step("restore the data from restore point "+g.Target.Name, app.IsStep(), func(ctx context.Context) error {
+		step("restore the data from restore point "+g.Target.Name, app.StepLogFields(), func(ctx context.Context) error {
 			return points.Restore(ctx, *g.Target, g.Restores)
 		})
 	}

@@ -16,7 +16,7 @@ import (
 // cluster forms on clones of the restore point's volumes while the old cluster still serves. After the commit, the old cluster stops, clients switch
 // to the new one, and the old volumes become a restore point with which the user can undo the return.
 //
-// The new members carry the tag app.KeyReturn until the end, so that a later apply or destroy can finish or undo an interrupted return.
+// The new members carry the tag app.KeyPendingReturn until the end, so that a later apply or destroy can finish or undo an interrupted return.
 // inventory.App.Returning lists the instances with this tag. Its value is the name of the restore point that the old cluster becomes.
 
 // findVolumesToClone finds the restore point's volumes, which are cloned for the new cluster.
@@ -95,7 +95,7 @@ func (s *scope) replaceOldCluster(ctx context.Context, seen inventory.App, switc
 	}
 
 	// Each replacement of an instance increments its generation.
-	point, generation := newMembers[0].Config[app.KeyReturn], newMembers[0].Tags.Generation
+	point, generation := newMembers[0].Config[app.KeyPendingReturn], newMembers[0].Tags.Generation
 	isOld := func(i *inventory.Instance) bool { return i.Tags.Generation < generation }
 	old := slices.DeleteFunc(seen.Instances(), func(i *inventory.Instance) bool { return !isOld(i) })
 	next := slices.DeleteFunc(seen.Instances(), isOld)
@@ -124,20 +124,20 @@ func (s *scope) replaceOldCluster(ctx context.Context, seen inventory.App, switc
 		return err
 	}
 	for _, i := range newMembers {
-		if err := s.instances.Tag(ctx, i.Name, i.Description, map[string]string{app.KeyReturn: ""}); err != nil {
+		if err := s.instances.Tag(ctx, i.Name, i.Description, map[string]string{app.KeyPendingReturn: ""}); err != nil {
 			return fmt.Errorf("could not record the end of the return on %s: %w", i.Name, err)
 		}
 	}
 	if kept != nil {
 		s.warn("Earlier data was kept", "to undo the return, set restore_point = %q. Its volumes stay until you delete them, see %s",
-			point, app.Manual+"guides/databases.md#undo-a-return")
+			point, app.ManualURL+"guides/databases.md#undo-a-return")
 	}
 	return nil
 }
 
 // switchClusters stops the old cluster and switches its clients to the new one. Its duration is recorded as the downtime.
 func (s *scope) switchClusters(ctx context.Context, old, next []*inventory.Instance, switchClients clientSwitch) error {
-	s.log(ctx, "stop the old cluster", app.IsStep())
+	s.log(ctx, "stop the old cluster", app.StepLogFields())
 	began := s.Clock.Now()
 	if err := s.stopTogether(ctx, slices.DeleteFunc(slices.Clone(old), (*inventory.Instance).Unreachable)); err != nil {
 		return fmt.Errorf("could not stop the old cluster: %w", err)
@@ -150,7 +150,7 @@ func (s *scope) switchClusters(ctx context.Context, old, next []*inventory.Insta
 	for _, i := range next {
 		s.recordDowntime(i.Tags.Replica, downtime)
 	}
-	s.log(ctx, "clients can connect after a downtime of "+retry.Seconds(downtime), app.IsStep())
+	s.log(ctx, "clients can connect after a downtime of "+retry.Seconds(downtime), app.StepLogFields())
 	return nil
 }
 
@@ -188,7 +188,7 @@ func checkReachable(seen inventory.App) error {
 
 // archiveOldCluster keeps the volumes of the stopped old members as a restore point, and then deletes their instances.
 func (s *scope) archiveOldCluster(ctx context.Context, point string, old, next []*inventory.Instance) error {
-	s.log(ctx, "keep the old volumes as restore point "+point, app.IsStep())
+	s.log(ctx, "keep the old volumes as restore point "+point, app.StepLogFields())
 	for _, i := range next {
 		if err := s.volumes.Activate(ctx, i); err != nil { // mark its volumes as holding the live data
 			return err
@@ -223,7 +223,7 @@ func (s *scope) finishOrUndoReturn(ctx context.Context, seen inventory.App, swit
 		return err
 	}
 	for _, i := range members {
-		s.log(ctx, "delete "+i.Name+", left over from an interrupted return", app.IsStep())
+		s.log(ctx, "delete "+i.Name+", left over from an interrupted return", app.StepLogFields())
 		if err := s.instances.Discard(ctx, i.Name); err != nil {
 			return err
 		}

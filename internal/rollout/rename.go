@@ -232,7 +232,7 @@ func (e *Engine) renameData(ctx context.Context, r Renaming, s RenamingState) er
 	return nil
 }
 
-// tagsOf returns the tags to set on a renamed volume. It leaves app.KeyNamed, the volume's name in Docker, unchanged, because the Compose files may
+// tagsOf returns the tags to set on a renamed volume. It leaves app.KeyDockerName, the volume's name in Docker, unchanged, because the Compose files may
 // still use that name.
 func (r Renaming) tagsOf(v volume.Stored) map[string]string {
 	return map[string]string{

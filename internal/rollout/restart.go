@@ -202,7 +202,7 @@ func (r *run) restartReplica(ctx context.Context, rep *replica) error {
 
 	err := r.stopForRestart(ctx, rep)
 	if err == nil {
-		r.log(ctx, "start "+rep.Instance+" and check its health", app.IsStep())
+		r.log(ctx, "start "+rep.Instance+" and check its health", app.StepLogFields())
 		var now *inventory.Instance
 		now, err = r.startCurrent(ctx, r.want.AppOf(rep.Replica.Key), rep)
 		rep.Current = cmp.Or(now, rep.Current)
@@ -228,7 +228,7 @@ func (r *run) releaseFromCluster(ctx context.Context, rep *replica) error {
 	if err != nil || leader.Instance != rep.Instance {
 		return err
 	}
-	r.log(ctx, "switch over from "+rep.Instance, app.IsStep())
+	r.log(ctx, "switch over from "+rep.Instance, app.StepLogFields())
 	return r.members.HandOver(ctx, rep.Replica.Key, rep.Instance)
 }
 
@@ -241,13 +241,13 @@ func (r *run) stopForRestart(ctx context.Context, rep *replica) error {
 	if r.another(rep) == nil { // no other replica can take its clients
 		r.makeClientsWait(ctx, rep.Current)
 	} else {
-		r.log(ctx, "drain "+rep.Instance, app.IsStep())
+		r.log(ctx, "drain "+rep.Instance, app.StepLogFields())
 		if err := r.routeAway(ctx, rep); err != nil {
 			return retry.ExplainCancel(err)
 		}
 	}
 
-	r.log(ctx, "stop "+rep.Instance, app.IsStep())
+	r.log(ctx, "stop "+rep.Instance, app.StepLogFields())
 	rep.requested.stop = true
 	return r.stopOld(ctx, rep)
 }

@@ -46,7 +46,7 @@ type run struct {
 	leftovers  []*undo              // of interrupted applies
 	closed     bool                 // its ports may be closed
 	closedAt   time.Time            // when they were closed; zero if they never were
-	undoPoint  string               // see app.KeyReturn
+	undoPoint  string               // see app.KeyPendingReturn
 	keepsPorts bool                 // see mayKeepPorts
 }
 

@@ -58,7 +58,7 @@ func (s *sim) expectAutostart(what string) {
 		if got, want := i.Config[autostart], s.Desired.App.Config[autostart]; got != want {
 			s.T.Errorf("%s: %s has %s = %q, want %q", what, name, autostart, got, want)
 		}
-		if i.Config[app.KeyHeld] != "" {
+		if i.Config[app.KeySuspension] != "" {
 			s.T.Errorf("%s: %s is still tagged as suspended", what, name)
 		}
 	}

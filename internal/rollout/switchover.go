@@ -31,7 +31,7 @@ func (e *Engine) Switchover(ctx context.Context, want plan.Request, to string) (
 			return nil
 		}
 
-		r.log(ctx, "switch over from "+leader.Instance, app.IsStep())
+		r.log(ctx, "switch over from "+leader.Instance, app.StepLogFields())
 		err = r.members.HandOverTo(ctx, leader, successors)
 		if err == nil {
 			result.To, _, err = r.members.Leader(ctx)

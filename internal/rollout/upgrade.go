@@ -179,7 +179,7 @@ func (r *run) acceptClients(ctx context.Context, rep *replica) error {
 	}
 	downtime := r.Clock.Now().Sub(rep.stopped)
 	r.recordDowntime(key, downtime)
-	r.log(ctx, "clients can connect after a downtime of "+retry.Seconds(downtime), app.IsStep())
+	r.log(ctx, "clients can connect after a downtime of "+retry.Seconds(downtime), app.StepLogFields())
 	return r.configure(ctx, rep, r.plan.Rendered[key], r.want.App.Version)
 }
 

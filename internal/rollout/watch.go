@@ -59,7 +59,7 @@ func (r *run) committedWatchOf(ctx context.Context, rep *replica, config map[str
 // whyNoRestart returns the reason why an unhealthy instance can't be restarted automatically, or "" if it can.
 func (r *run) whyNoRestart(spec renderer.Spec, w launcher.Watch) string {
 	switch {
-	case len(w.Probes) == 0 && r.plan.Class.Rolls():
+	case len(w.Probes) == 0 && r.plan.Class.AllowsRolling():
 		return "the members of a cluster run no health check by themselves"
 	case len(w.Probes) == 0:
 		return "it runs no health check by itself. That takes a container image, a check with http, tcp or a command, and a project that allows " +

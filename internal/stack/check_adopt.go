@@ -63,8 +63,8 @@ func CheckFolders(own, others []app.FolderUse) (warnings app.Warnings, err error
 			}
 
 			switch {
-			case !adopted.Adopted || !app.Overlap(a.Path, b.Path): // neither adopts its folder, or the folders are unrelated
-			case other.Adopted || app.Within(other.Path, adopted.Path): // both adopt, or the other owner mounts the adopted folder or a part of it
+			case !adopted.Adopted || !app.PathsOverlap(a.Path, b.Path): // neither adopts its folder, or the folders are unrelated
+			case other.Adopted || app.PathIsWithin(other.Path, adopted.Path): // both adopt, or the other owner mounts the adopted folder or a part of it
 				return nil, refuse("%s is a volume of stack %s, but %s uses %s, so they would no longer share their files. Name only other folders in "+
 					"adopt_folders. Or let the second one mount that volume with `external: true` and `name: %[2]s-%[5]s`",
 					adopted.Path, adopted.Owner, other.Owner, other.Path, compose.VolumeKey(adopted.Path))
@@ -99,7 +99,7 @@ func checkAdoptions(ctx context.Context, e *rollout.Engine, c Change, before dep
 // usesOfOthers returns the folders used by the instances outside the given stack, except for the provider's agents and temporary instances.
 func usesOfOthers(project inventory.Project, stack string) (all []app.FolderUse) {
 	for _, raw := range project.Instances {
-		owner := cmp.Or(app.OwnerOf(raw.Config), raw.Config[app.KeyApp], raw.Name)
+		owner := cmp.Or(app.StackOf(raw.Config), raw.Config[app.KeyApp], raw.Name)
 		if owner != stack && !app.IsAgent(raw.Config) && !temporary.IsInstance(raw.Name) {
 			all = append(all, app.FolderUses(owner, raw.ExpandedDevices)...)
 		}
@@ -155,17 +155,17 @@ func (d deployed) isStale(use app.FolderUse, stored volume.Stored) bool {
 
 	folder, owner := stored.Config[app.KeyAdopted], stored.Config[app.KeyStack]
 	if !use.Adopted {
-		return app.Within(use.Path, folder)
+		return app.PathIsWithin(use.Path, folder)
 	}
 	getsThatVolume := owner == use.Owner && use.Path == folder
-	return app.Overlap(use.Path, folder) && !getsThatVolume
+	return app.PathsOverlap(use.Path, folder) && !getsThatVolume
 }
 
 // refuseStale returns the error for a folder whose newer data is in a volume.
 func refuseStale(use app.FolderUse, stored volume.Stored) error {
 	return refuse("a service would get the stale data in %s, because volume %s has taken the place of %s. Undo the change of adopt_folders or "+
 		"of the mounts. Or write the volume back (%s), and run `incus storage volume unset %s %[2]s %[6]s`",
-		use.Path, stored.Name, stored.Config[app.KeyAdopted], app.Manual+"guides/move-from-docker.md#the-way-back", stored.Pool, app.KeyAdopted)
+		use.Path, stored.Name, stored.Config[app.KeyAdopted], app.ManualURL+"guides/move-from-docker.md#the-way-back", stored.Pool, app.KeyAdopted)
 }
 
 // WrittenFolders warns about adopted folders that were modified after they were copied into their volume, because no service sees those

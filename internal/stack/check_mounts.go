@@ -101,7 +101,7 @@ func (c mountChecker) importOf(m remount) dataloss.Import {
 	}
 
 	source := c.facts.storageOf(m.to.volume).From
-	copiesOldFolder := m.from.isServerFolder() && app.Overlap(source, m.from.folder)
+	copiesOldFolder := m.from.isServerFolder() && app.PathsOverlap(source, m.from.folder)
 	// The import copies source to the root of the volume, so the new mount shows the files of source/m.to.folder.
 	if copiesOldFolder && path.Join(source, m.to.folder) != m.from.folder {
 		return dataloss.Misplaced
@@ -117,7 +117,7 @@ func (d deployed) targetOf(m remount) dataloss.Target {
 	isPerReplicaVolume := d.volumes[stored.Name].Name == "" // p.volumes omits the per-replica volumes
 
 	switch {
-	case m.to.inSharedStorage && app.Within(m.to.sharedPath(), staleFolder): // the service returns to that folder
+	case m.to.inSharedStorage && app.PathIsWithin(m.to.sharedPath(), staleFolder): // the service returns to that folder
 		return dataloss.Outdated
 	case !m.to.inStackVolume(), !exists: // no existing volume of the stack, so no old data is known
 		return dataloss.InUse

@@ -89,7 +89,7 @@ func (c nodeChecker) checkServerPaths(want plan.Request) {
 		c.findings.warnings.Addf("Folders and devices don't move", "service %s gets what node %s has as %s. Put them there before the apply.",
 			service, to, strings.Join(nodeResources(want.App.Devices), ", "))
 		for _, device := range want.App.Devices {
-			source, isData := app.ServerData(device)
+			source, isData := app.ServerDataPath(device)
 			isData = isData && device[app.KeyShared] == "" // all nodes see the same files in shared storage
 			if !isData {
 				continue
@@ -116,7 +116,7 @@ func (c nodeChecker) checkImportNodes() error {
 		var nodes []string
 		for _, s := range c.deployed.services.Sorted() {
 			config, _ := s.Config()
-			usesIt := func(use app.FolderUse) bool { return !use.Adopted && app.Within(use.Path, path.Clean(one.From)) }
+			usesIt := func(use app.FolderUse) bool { return !use.Adopted && app.PathIsWithin(use.Path, path.Clean(one.From)) }
 			isOnAllNodes := slices.Contains(s.Shared, path.Clean(one.From)) // the folder is in shared storage
 			if !isOnAllNodes && slices.ContainsFunc(app.FolderUses(c.builder.Input.Name, config.App.Devices), usesIt) {
 				nodes = append(nodes, s.Nodes()...)
@@ -168,7 +168,7 @@ func (c nodeChecker) warnOfClients(ctx context.Context) error {
 		uses := slices.ContainsFunc(c.change.Services, func(s ServiceChange) bool {
 			return slices.Contains(slices.Collect(maps.Values(app.Uses(raw.Config))), s.Want.App.Name)
 		})
-		switch owner := app.OwnerOf(raw.Config); {
+		switch owner := app.StackOf(raw.Config); {
 		case raw.Location == c.builder.Node || owner == c.builder.Input.Name:
 		case slices.Contains(peers, owner):
 			clients = append(clients, fmt.Sprintf("stack %s on %s", owner, raw.Location))

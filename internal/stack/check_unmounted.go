@@ -31,7 +31,7 @@ func unmountedFolderWarnings(before deployed, services []ServiceChange, imports 
 		}
 	}
 	for _, folder := range slices.Sorted(maps.Keys(writable)) {
-		if !slices.ContainsFunc(used, func(other string) bool { return app.Within(folder, other) }) {
+		if !slices.ContainsFunc(used, func(other string) bool { return app.PathIsWithin(folder, other) }) {
 			warnings.Addf("Folder is no longer mounted",
 				"no service mounts %s any more. Its files stay on the server, and the stack doesn't get them.", folder)
 		}

@@ -216,7 +216,7 @@ func withFormerPWD(ctx context.Context, in compose.Input, now *compose.Project, 
 		return nil
 	}
 
-	former.Notes.Add(app.Warning{Title: compose.Differs, Kind: app.Once, Text: "in an included or extended file of this stack, ${PWD} is the folder " +
+	former.Notes.Add(app.Warning{Title: compose.Differs, Kind: app.ShownOnce, Text: "in an included or extended file of this stack, ${PWD} is the folder " +
 		"of that file. In Docker and in a new stack, it is that of the project. Write . in its place to keep these paths."})
 	return former
 }

@@ -174,7 +174,7 @@ func (c *forecaster) warnOfDowntime(ctx context.Context, services []rollout.Plan
 	if limits := c.facts.rollbackLimits(caches); kind != plan.StackReplace && limits != "" {
 		text += "\n\n" + limits
 	}
-	c.warnings.Add(app.Warning{Title: subject + app.WillBeDown + estimate.About(), Text: app.UnlessReplaced + text, Kind: app.Downtime})
+	c.warnings.Add(app.Warning{Title: subject + app.WillBeDown + estimate.About(), Text: app.UnlessReplaced + text, Kind: app.DowntimeNotice})
 	return nil
 }
 
@@ -292,7 +292,7 @@ func (f facts) placementWarnings() app.Warnings {
 		if f.builder.cluster != nil {
 			text += " To use all nodes, remove node."
 		}
-		return app.Warnings{{Title: title, Text: text, Kind: app.Once}}
+		return app.Warnings{{Title: title, Text: text, Kind: app.ShownOnce}}
 	}
 	var lines []string
 	for _, s := range f.builder.Project.Services {

@@ -68,7 +68,7 @@ func (c Change) gateWarnings(all []gatedService) app.Warnings {
 			lines = append(lines, s.Name+" passes if "+line)
 		}
 	}
-	return app.Warnings{{Title: health.GateTitle, Text: strings.Join(lines, "; ") + ".", Kind: app.Routine}}
+	return app.Warnings{{Title: health.GateTitle, Text: strings.Join(lines, "; ") + ".", Kind: app.RoutineNotice}}
 }
 
 // conditions returns the conditions of the service's health gate as phrases, without duplicates.
@@ -83,7 +83,7 @@ func (s gatedService) conditions() []string {
 // prominent and suggests a check for each service.
 func (c Change) weakGateWarnings(all []gatedService) app.Warnings {
 	var names, checks []string
-	frequency := app.Once // how often the warning is shown
+	frequency := app.ShownOnce // how often the warning is shown
 	for _, s := range all {
 		risksData := c.replacesService(s.Name) && !c.onlyChangesNodes(s.ServiceChange) && c.canWriteData(s.ServiceChange, map[string]bool{})
 		// The gate is weak if it only proves that the process runs, or, with data at risk, only that a port is open.
@@ -94,7 +94,7 @@ func (c Change) weakGateWarnings(all []gatedService) app.Warnings {
 
 		names = append(names, s.Name)
 		if c.replacesService(s.Name) {
-			frequency = app.Routine
+			frequency = app.RoutineNotice
 		}
 		if risksData {
 			checks = append(checks, fmt.Sprintf("%q = { %s }", s.Name, s.suggestedCheck()))

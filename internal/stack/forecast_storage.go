@@ -14,7 +14,7 @@ import (
 // because the downtime warning of each update already mentions the data that a rollback leaves out.
 func (f facts) storageWarnings() app.Warnings {
 	if text := f.storageText(); text != "" {
-		return app.Warnings{{Title: "Storage of the volumes", Text: text, Kind: app.Once}}
+		return app.Warnings{{Title: "Storage of the volumes", Text: text, Kind: app.ShownOnce}}
 	}
 	return nil
 }

@@ -176,8 +176,8 @@ func (s *Service) readDetails(ctx context.Context, e *rollout.Engine) (err error
 	stopped := slices.DeleteFunc(s.Seen.Instances(), func(i *inventory.Instance) bool { return i.Running() })
 	s.Ended = len(stopped) > 0
 	for _, i := range stopped {
-		failure, isExitKnown := "", i.Config[app.KeyEnds] == app.MustEnd // such an instance is only promoted after it has exited successfully
-		if i.Config[app.KeyEnds] == app.MayEnd {
+		failure, isExitKnown := "", i.Config[app.KeyExitPolicy] == app.MustEnd // such an instance is only promoted after it has exited successfully
+		if i.Config[app.KeyExitPolicy] == app.MayEnd {
 			var readErr error
 			failure, isExitKnown, readErr = e.Incus.GetInstanceExit(ctx, i.Name)
 			isExitKnown = isExitKnown && readErr == nil // a reboot may delete the log, and the service then runs again

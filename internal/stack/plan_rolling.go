@@ -106,5 +106,5 @@ func (c Change) rollingWarnings() app.Warnings {
 	text := fmt.Sprintf("the replicas of %s are replaced while the stack serves. If one fails, all return to the old version. "+
 		"The other services keep running, so no restore point is taken, and a rollback doesn't undo what the new version has written.",
 		strings.Join(names, ", "))
-	return app.Warnings{{Title: "Rolling update", Text: text, Kind: app.Downtime}}
+	return app.Warnings{{Title: "Rolling update", Text: text, Kind: app.DowntimeNotice}}
 }

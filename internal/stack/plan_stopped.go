@@ -75,7 +75,7 @@ func (p *planner) warnOfStopped() {
 	for _, s := range p.Services {
 		switch s.stopMode {
 		case stoppedWithPendingChanges:
-			p.Warnings.Add(app.Warning{Title: "Changes wait for the next start", Kind: app.Once,
+			p.Warnings.Add(app.Warning{Title: "Changes wait for the next start", Kind: app.ShownOnce,
 				Text: fmt.Sprintf("service %s has running = false, so it keeps its present instances.", s.Name)})
 		case stoppedAfterStart:
 			p.Warnings.Addf("Stopped service runs for a moment", "service %s has running = false, but needs a new instance. That runs until the apply "+

@@ -34,7 +34,7 @@ func TestPlanningAndInspectingChangeNoneOfTheirInputs(t *testing.T) {
 	changeBefore := clone.Clone(change)
 
 	client := incustest.New().Client(t)
-	kept := incus.StorageVolume{Name: "shop-old", Config: map[string]string{app.KeyStack: "shop", app.KeyVolume: "old", app.KeyNamed: "old"}}
+	kept := incus.StorageVolume{Name: "shop-old", Config: map[string]string{app.KeyStack: "shop", app.KeyVolume: "old", app.KeyDockerName: "old"}}
 	if err := client.CreateStoragePoolVolume(t.Context(), incustest.DefaultPool, kept); err != nil {
 		t.Fatal(err)
 	}

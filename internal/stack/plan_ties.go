@@ -83,7 +83,7 @@ func (b appBuilder) nodeResourcesOf(s compose.Service) []string {
 // backsUpFolderOf reports whether one of the devices mounts a server folder that overlaps the folders in the stack's backup.
 func (b appBuilder) backsUpFolderOf(devices map[string]map[string]string) bool {
 	for _, device := range devices {
-		overlaps := func(folder string) bool { return app.Overlap(device["source"], folder) }
+		overlaps := func(folder string) bool { return app.PathsOverlap(device["source"], folder) }
 		if app.IsHostPath(device) && slices.ContainsFunc(b.Backup.Folders, overlaps) {
 			return true
 		}
@@ -95,7 +95,7 @@ func (b appBuilder) backsUpFolderOf(devices map[string]map[string]string) bool {
 func nodeResources(devices map[string]map[string]string) (all []string) {
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
 		device := devices[name]
-		folder, isData := app.ServerData(device)
+		folder, isData := app.ServerDataPath(device)
 		switch kind := device["type"]; {
 		case device[app.KeyShared] != "": // all nodes have it
 		case isData:

@@ -59,7 +59,7 @@ func (k volumeKeys) withFolders(h plan.History) volumeKeys {
 	kept := map[string]volume.Stored{}
 	for _, folder := range h.SharedPaths() {
 		var v volume.Stored
-		v.Config = map[string]string{app.KeyNamed: h.Folders[path.Base(folder)].Named}
+		v.Config = map[string]string{app.KeyDockerName: h.Folders[path.Base(folder)].Named}
 		kept[k.volumeOf(folder)] = v
 	}
 	return k.withUnmounted(kept)
@@ -81,7 +81,7 @@ func (k volumeKeys) withUnmounted(all map[string]volume.Stored) volumeKeys {
 
 		with.exists[name] = true
 		with.isUnmounted[name] = true
-		if named := all[name].Config[app.KeyNamed]; named != "" && with.byDockerName[named] == "" {
+		if named := all[name].Config[app.KeyDockerName]; named != "" && with.byDockerName[named] == "" {
 			with.byDockerName[named] = name
 		}
 	}

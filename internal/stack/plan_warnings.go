@@ -60,8 +60,8 @@ func (c Change) NameService(err error) {
 // is replaced.
 func (c Change) warningsOf(notes app.Warnings) (all app.Warnings) {
 	for _, note := range notes {
-		if c.replacesService(note.Limits) { // Limits names the service whose updates the warning is about
-			note.Kind = app.Always
+		if c.replacesService(note.LimitedService) { // Limits names the service whose updates the warning is about
+			note.Kind = app.ShownAlways
 		}
 		all = append(all, note)
 	}

@@ -47,7 +47,7 @@ func (f facts) shareSafeWarnings() (warnings app.Warnings) {
 		notice := app.Warningf("Volumes with several writers", "share_safe in the overrides of %s lets several instances write to %s. "+
 			`That destroys a database such as SQLite. Give each volume its own reason instead: volumes = { %q = { share_safe = "…" } }.`,
 			s.Name, inventory.Joined(covered), covered[0])
-		notice.Kind = app.Once
+		notice.Kind = app.ShownOnce
 		warnings.Add(notice)
 	}
 	return warnings

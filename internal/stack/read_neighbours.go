@@ -43,7 +43,7 @@ func (c Change) withNeighbours(now Services) Change {
 // neighboursIn returns a neighbour for each App instance in the project that does not belong to the given stack.
 func neighboursIn(project inventory.Project, stack string) (all []neighbour) {
 	for _, raw := range project.Instances {
-		n := neighbour{stack: app.OwnerOf(raw.Config), app: raw.Config[app.KeyApp], ports: app.PortsOf(raw.Config)}
+		n := neighbour{stack: app.StackOf(raw.Config), app: raw.Config[app.KeyApp], ports: app.PortsOf(raw.Config)}
 		if n.app == "" || n.stack == stack {
 			continue
 		}

@@ -107,7 +107,7 @@ func (r reader) checkUpgrade(s ServiceChange, from int, before, after location, 
 
 	// The new data directory is not in the old volume. Tell the user at which path to mount that volume.
 	mountPath := folder
-	if app.Within(folder, "/var/lib/postgresql") && !strings.HasSuffix(folder, "/data") { // the layout since PostgreSQL 18
+	if app.PathIsWithin(folder, "/var/lib/postgresql") && !strings.HasSuffix(folder, "/data") { // the layout since PostgreSQL 18
 		mountPath = "/var/lib/postgresql"
 	}
 	if before.isAnonymous() {
@@ -120,7 +120,7 @@ func (r reader) checkUpgrade(s ServiceChange, from int, before, after location, 
 // checkInnerMounts returns an error if the App has a mount inside its data directory, because the upgrade could not empty the directory.
 func checkInnerMounts(a renderer.App, folder string) error {
 	for _, mount := range mountsOf(a) {
-		if at := mount.volume.Path; at != path.Clean(folder) && app.Within(at, path.Clean(folder)) {
+		if at := mount.volume.Path; at != path.Clean(folder) && app.PathIsWithin(at, path.Clean(folder)) {
 			return fmt.Errorf("%s is a mount inside its data folder. First apply the old image with those files in the data's own volume, "+
 				"or mounted outside %s", at, folder)
 		}

@@ -58,7 +58,7 @@ type database struct {
 }
 
 // checkVersion returns an error if the service's database would start on data from an incompatible major version. The version of the data comes from
-// the service's current image or, for a newly mounted volume, from the volume's tag app.KeyData.
+// the service's current image or, for a newly mounted volume, from the volume's tag app.KeyDatabase.
 func (r reader) checkVersion(ctx context.Context, s ServiceChange, a renderer.App, image compose.Image) (d database, err error) {
 	if r.isProvenClient(ctx, s, image) {
 		return d, nil
@@ -86,7 +86,7 @@ func (r reader) checkVersion(ctx context.Context, s ServiceChange, a renderer.Ap
 		}
 		isNew := s.existing == nil || !slices.Contains(s.existing.Volumes, v.Common.Name())
 		if isNew {
-			software, release, _ := strings.Cut(r.deployed.volumes[v.Common.Name()].Config[app.KeyData], " ")
+			software, release, _ := strings.Cut(r.deployed.volumes[v.Common.Name()].Config[app.KeyDatabase], " ")
 			dataVersions = append(dataVersions, compose.Image{Database: version.Database{Software: software, Version: release}})
 		}
 		d.writableVolumes = append(d.writableVolumes, v.Common.Name())
@@ -132,7 +132,7 @@ func (r reader) checkAdoptedSince(ctx context.Context, a renderer.App, image com
 // changesMajorVersion reports whether the image's database is incompatible with the version that the App's volumes are tagged with.
 func (d deployed) changesMajorVersion(a renderer.App, image compose.Image) bool {
 	return slices.ContainsFunc(a.Volumes, func(v renderer.Volume) bool {
-		software, release, _ := strings.Cut(d.volumes[v.Common.Name()].Config[app.KeyData], " ")
+		software, release, _ := strings.Cut(d.volumes[v.Common.Name()].Config[app.KeyDatabase], " ")
 		const noAcceptedVersion, noHint = "", ""
 		return version.Database{Software: software, Version: release}.Refusal(image.Database, noAcceptedVersion, noHint) != ""
 	})

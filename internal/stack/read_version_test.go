@@ -102,7 +102,7 @@ func TestWhichDataADatabaseMayStartOn(t *testing.T) {
 		{what: "a volume, as no database", tag: "PostgreSQL 17", edit: func(w *input, _ *renderer.Volume) { w.image = compose.Image{} }},
 	} {
 		w := &input{image: postgres("18")}
-		w.deployed.volumes = map[string]volume.Stored{"shop-db": {StorageVolume: incus.StorageVolume{Config: map[string]string{app.KeyData: c.tag}}}}
+		w.deployed.volumes = map[string]volume.Stored{"shop-db": {StorageVolume: incus.StorageVolume{Config: map[string]string{app.KeyDatabase: c.tag}}}}
 		var a renderer.App
 		a.Volumes = []renderer.Volume{inVolume("db").volume}
 		if c.edit != nil {

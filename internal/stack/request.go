@@ -96,7 +96,7 @@ func (f facts) volumeTags(copied map[string]map[string]string, imports []deploy.
 
 	for _, s := range f.change.remainingServices() {
 		for _, name := range f.services[s.Name].database.writableVolumes {
-			tag(name, app.KeyData, f.images[s.Name].Software+" "+f.images[s.Name].Version)
+			tag(name, app.KeyDatabase, f.images[s.Name].Software+" "+f.images[s.Name].Version)
 		}
 	}
 	for name, folder := range f.staleSharedFolders() {

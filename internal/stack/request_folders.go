@@ -83,14 +83,14 @@ func (f facts) expectedDataIn(folder string, remounts []remount) dataloss.Start 
 	s.WasMarked = s.WasUsed && last.Path == folder               // the stack has written its mark to this folder
 	s.WasLeft = !s.WasUsed && slices.Contains(last.Left, folder) // the stack once used this folder, and then moved to another one
 	for _, m := range remounts {
-		if !m.to.inSharedStorage || !app.Within(m.to.sharedPath(), folder) {
+		if !m.to.inSharedStorage || !app.PathIsWithin(m.to.sharedPath(), folder) {
 			continue
 		}
 		s.GetsCopy = true                        // the user is told to copy the data of the old mount here
 		for _, former := range history.Folders { // a copy under a new key inherits the mark of the old folder
 			// Vouches is true for the mark of the same volume with the same or a higher serial number.
 			isLater := last.Mark == "" || dataloss.ParseMark(former.Mark).Vouches(dataloss.ParseMark(last.Mark))
-			if isLater && m.from.inSharedStorage && app.Within(m.from.sharedPath(), former.Path) {
+			if isLater && m.from.inSharedStorage && app.PathIsWithin(m.from.sharedPath(), former.Path) {
 				last.Mark = former.Mark
 				s.CopyIsMarked = m.from.sharedPath() == former.Path && m.to.sharedPath() == folder
 			}
@@ -161,7 +161,7 @@ func (f facts) sharedFolderWarnings(shared deploy.Shared, remounts []remount) (w
 	}
 
 	for _, folder := range slices.Sorted(maps.Values(f.lastSharedFolders())) {
-		isLeft := func(m remount) bool { return m.from.inSharedStorage && app.Within(m.from.sharedPath(), folder) }
+		isLeft := func(m remount) bool { return m.from.inSharedStorage && app.PathIsWithin(m.from.sharedPath(), folder) }
 		mounts := func(s ServiceChange) bool {
 			return slices.Contains(s.Want.App.Container.Options.SharedFolders(), folder)
 		}

@@ -89,7 +89,7 @@ func (f facts) importSourcesOf(v renderer.Volume) []importSource {
 // importOf returns the last import that fills the location, or nil if there is none.
 func (p storagePlan) importOf(at location) *deploy.Import {
 	for n, i := range slices.Backward(p.imports) {
-		if i.Volume.Common.Name() == at.storageName() && app.Within(at.folder, cmp.Or(i.Inside, "/")) {
+		if i.Volume.Common.Name() == at.storageName() && app.PathIsWithin(at.folder, cmp.Or(i.Inside, "/")) {
 			return &p.imports[n]
 		}
 	}
@@ -127,14 +127,14 @@ func (f facts) withDataChecks(p storagePlan) storagePlan {
 // needsNoImport reports whether the service already runs in the stack, and so no longer in Docker, or start_empty allows it to start without the data.
 func (f facts) needsNoImport(d dataPath) bool {
 	exists := f.deployed.services.any(func(s *Service) bool { return s.Name == d.service })
-	return exists || slices.ContainsFunc(f.builder.Overrides[d.service].StartEmpty, func(at string) bool { return app.Within(d.containerPath, at) })
+	return exists || slices.ContainsFunc(f.builder.Overrides[d.service].StartEmpty, func(at string) bool { return app.PathIsWithin(d.containerPath, at) })
 }
 
 // stepsToImport returns the instructions for importing the Docker volume that contains the data path.
 func (f facts) stepsToImport(d dataPath) string {
 	name, at := f.builder.userVolumeName(f.composeKeys[d.storageName()]), d.volume.Path
 	for _, inner := range f.nestedImageVolumes() {
-		if inner.service == d.service && inner.storageName() == d.storageName() && app.Within(d.containerPath, inner.containerPath) {
+		if inner.service == d.service && inner.storageName() == d.storageName() && app.PathIsWithin(d.containerPath, inner.containerPath) {
 			name, at = inner.name(), inner.containerPath
 		}
 	}

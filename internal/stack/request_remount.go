@@ -74,7 +74,7 @@ func mountsOf(a renderer.App) (all []location) {
 // locationOf returns the location behind the container path at. It returns false if the path is not in any mount.
 func locationOf(a renderer.App, at string) (location, bool) {
 	for _, mount := range slices.Backward(mountsOf(a)) { // backwards, so that the innermost mount wins
-		if app.Within(at, mount.volume.Path) {
+		if app.PathIsWithin(at, mount.volume.Path) {
 			return location{mount.volume, path.Join(mount.folder, strings.TrimPrefix(at, mount.volume.Path)), mount.networkShare, mount.inSharedStorage}, true
 		}
 	}
@@ -162,7 +162,7 @@ func (e mountEdit) formerVolume(at string) (location, bool) {
 		if !from.inStackVolume() || !e.isDropped(former) {
 			continue
 		}
-		if app.Overlap(former, at) || slices.Contains(e.startEmpty, former) {
+		if app.PathsOverlap(former, at) || slices.Contains(e.startEmpty, former) {
 			continue
 		}
 

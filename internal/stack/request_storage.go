@@ -172,7 +172,7 @@ func (f facts) mayWriteToSource(source, volumeName string, remounts []remount) b
 	if deploy.IsArchive(source) || !f.change.GetsInstances() {
 		return false
 	}
-	return slices.ContainsFunc(f.deployed.writableServerFolders(), func(folder string) bool { return app.Overlap(folder, path.Clean(source)) }) ||
+	return slices.ContainsFunc(f.deployed.writableServerFolders(), func(folder string) bool { return app.PathsOverlap(folder, path.Clean(source)) }) ||
 		slices.ContainsFunc(remounts, func(m remount) bool { return m.from.isServerFolder() && m.to.storageName() == volumeName })
 }
 

@@ -17,7 +17,7 @@ const HiddenTitle = "Docker's socket hides a service"
 const ShareLine = "share_secret_labels = true"
 
 const (
-	guideURL    = app.Manual + "guides/docker-socket.md#labels-with-secrets"
+	guideURL    = app.ManualURL + "guides/docker-socket.md#labels-with-secrets"
 	shareAdvice = "Add `" + ShareLine + "` to the stack. Each client of the socket can then read these labels, as in Docker. See " + guideURL
 )
 
@@ -53,6 +53,6 @@ const MissingTitle = "Docker's socket is missing"
 // MissingText explains that the Docker socket that a service uses doesn't exist. config is the configuration of the service's instance. The text has
 // no final period.
 func MissingText(config map[string]string) string {
-	return "the docker_socket of stack " + app.OwnerOf(config) + " doesn't exist, so service " + config[app.KeyService] +
+	return "the docker_socket of stack " + app.StackOf(config) + " doesn't exist, so service " + config[app.KeyService] +
 		" finds no containers. A proxy loses its routes at its next restart. Apply a homelabops_docker_socket of that name, or correct the argument"
 }

@@ -81,7 +81,7 @@ func (b Backup) relativePathOf(i *inventory.Instance, at location) (string, bool
 		}
 	}
 	for _, f := range b.manifest.Folders {
-		if at.storage == onServer && app.Within(at.path, f.Path) {
+		if at.storage == onServer && app.PathIsWithin(at.path, f.Path) {
 			return path.Join(f.Folder, strings.TrimPrefix(at.path, f.Path)), true
 		}
 	}

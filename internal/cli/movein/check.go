@@ -47,7 +47,7 @@ func (r *resource) validate(ctx context.Context) {
 		text := secrets.Message(note.String())
 		switch {
 		case slices.ContainsFunc(r.explainedWarnings, func(other app.Warning) bool { return reflect.DeepEqual(note, other) }): // already has a comment
-		case note.Kind == app.Always: // every plan would repeat this warning
+		case note.Kind == app.ShownAlways: // every plan would repeat this warning
 			r.todof("%s", text)
 		default:
 			r.notef("%s", text)

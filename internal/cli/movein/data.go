@@ -172,5 +172,5 @@ func (c *configuration) reportBlockingReaders(allMounts []mountInfo) {
 		"Their folders stay on the server, because %s read-only, and would see no new data.\n"+
 		"If that is for a backup, remove the mount, and run this command again: it then adopts the folders. Give those stacks a backup before you apply:\n"+
 		"  backup = { to = homelabops_backup.offsite.id } # %sguides/backup.md has that resource",
-		strings.Join(stacks, ", "), strings.Join(mounts, ", and "), app.Manual))
+		strings.Join(stacks, ", "), strings.Join(mounts, ", and "), app.ManualURL))
 }

@@ -115,5 +115,5 @@ func realPath(path string) string { return compose.Resolved(path) }
 
 // within reports whether path is folder or is below it.
 func within(path, folder string) bool {
-	return app.Within(filepath.ToSlash(path), filepath.ToSlash(folder))
+	return app.PathIsWithin(filepath.ToSlash(path), filepath.ToSlash(folder))
 }

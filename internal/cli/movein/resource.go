@@ -11,7 +11,7 @@ import (
 
 // This file builds the stack resource for one project, and handles the settings of its services. data.go handles the mounts.
 
-const guideURL = app.Manual + "guides/move-from-docker.md"
+const guideURL = app.ManualURL + "guides/move-from-docker.md"
 
 // resource is the homelabops_stack resource that is generated for a project.
 type resource struct {

@@ -44,7 +44,7 @@ var (
 
 // role guesses the folder's role. The cases are ordered from the strongest evidence to the weakest.
 func (c roleClues) role() role {
-	_, isData := app.ServerData(map[string]string{"type": "disk", "source": c.source}) // false for system paths such as /etc and /dev
+	_, isData := app.ServerDataPath(map[string]string{"type": "disk", "source": c.source}) // false for system paths such as /etc and /dev
 	isInProject := within(c.source, c.folder)
 	containsProject := within(c.folder, c.source)
 	switch {

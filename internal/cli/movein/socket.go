@@ -16,7 +16,7 @@ const socketID = "default/home"
 
 const socketResource = `# Services that mount Docker's socket can read the names, labels and addresses of all stacks, but change nothing.
 # The server needs its HTTPS API for that: incus config set core.https_address=127.0.0.1:8443
-# See ` + app.Manual + `guides/docker-socket.md
+# See ` + app.ManualURL + `guides/docker-socket.md
 resource "homelabops_docker_socket" "home" {
   name = "home"
 }

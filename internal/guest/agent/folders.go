@@ -57,7 +57,7 @@ func (container) Mounts(folder string) (backup.Mounts, error) {
 	for point, mount := range table {
 		// Skip a mount point that is hidden by another mount, or that is a single file.
 		info, statErr := os.Lstat(point)
-		if statErr == nil && info.IsDir() && app.Within(point, folder) && !strings.Contains(point, "/.zfs/") {
+		if statErr == nil && info.IsDir() && app.PathIsWithin(point, folder) && !strings.Contains(point, "/.zfs/") {
 			all[filepath.Join("/", strings.TrimPrefix(point, folder))] = mount
 		}
 	}

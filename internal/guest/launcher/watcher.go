@@ -222,7 +222,7 @@ func (w *watcher) restart(stopTimeout time.Duration) {
 	if !last.Allows(time.Now()) {
 		return
 	}
-	// The provider sets this tag (app.KeyPaused) while restarts are turned off.
+	// The provider sets this tag (app.KeyRestartsOff) while restarts are turned off.
 	if paused, err := readTag(tagPrefix + "paused"); err != nil || paused != "" || isCandidate() {
 		return
 	}

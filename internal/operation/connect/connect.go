@@ -51,7 +51,7 @@ func (s Settings) Open(config incus.Config, engine *rollout.Engine) (client *inc
 	}
 	if s.wouldWasteTrustToken() {
 		return nil, []Invalid{{"trust_token", errors.New("the token makes the server trust a client certificate, but none is set. The token was not used. " +
-			"Set client_certificate and client_key. To create them, see " + app.Manual + "guides/remote-runs.md#connect")}}
+			"Set client_certificate and client_key. To create them, see " + app.ManualURL + "guides/remote-runs.md#connect")}}
 	}
 
 	read := func(setting, value string, resolve func(string) (string, error)) string {

@@ -18,7 +18,7 @@ const idleTimeout = time.Minute
 // backup.
 func (b Backup) awaitIdle(ctx context.Context, a backup.Agent) error {
 	instances := b.Engine.Instances()
-	instances.Log(ctx, "wait until "+a.Name+" is idle", app.IsStep())
+	instances.Log(ctx, "wait until "+a.Name+" is idle", app.StepLogFields())
 	waiting, stop := context.WithTimeout(ctx, idleTimeout)
 	defer stop()
 	_, err := a.Run(waiting, "idle") // this command of the agent exits when no backup is running
@@ -26,7 +26,7 @@ func (b Backup) awaitIdle(ctx context.Context, a backup.Agent) error {
 		return err
 	}
 
-	instances.Log(ctx, "interrupt the backup in "+a.Name, app.IsStep())
+	instances.Log(ctx, "interrupt the backup in "+a.Name, app.StepLogFields())
 	ctx, stop = retry.Detached(ctx, retry.OperationTimeout)
 	defer stop()
 	a, err = b.stop(ctx, a)

@@ -47,7 +47,7 @@ func (i installer) replace(ctx context.Context, placements []placement,
 
 		result, err := i.engine.Apply(ctx, want)
 		// Drop the warnings about the metadata of the agent's image.
-		warnings = append(warnings, slices.DeleteFunc(result.Warnings, func(w app.Warning) bool { return w.OfImage })...)
+		warnings = append(warnings, slices.DeleteFunc(result.Warnings, func(w app.Warning) bool { return w.IsAboutImage })...)
 		if f, isFailure := errors.AsType[*rollout.Failure](err); isFailure && f.Output != "" && addAdvice != nil {
 			addAdvice(p, f)
 		}

@@ -32,7 +32,7 @@ func (b Backup) request(p placement, secrets backup.Secrets) (plan.Request, erro
 
 	a := b.App
 	a.Description = "agent of backup " + b.Settings.Name
-	a.Config = map[string]string{app.KeyThaws: "true"} // this agent thaws frozen instances whose pause has passed its deadline
+	a.Config = map[string]string{app.KeyResumesPaused: "true"} // this agent thaws frozen instances whose pause has passed its deadline
 	for _, name := range slices.Sorted(maps.Keys(b.Secrets)) {
 		if path.IsAbs(name) { // any other name is that of an environment variable
 			a.Files = append(a.Files, renderer.File{Path: name, Content: secretFileContent(b.Secrets[name]), Mode: 0o600, Secret: true})

@@ -105,7 +105,7 @@ func (d DockerSocket) UnlistedStacks(ctx context.Context) app.Warnings {
 	for _, raw := range project.Instances {
 		_, hasListing := listing.Of(raw.Config) // the stored data from which the socket describes a service
 		if !hasListing && raw.Config[app.KeyService] != "" && isPermanent(raw) {
-			names[app.OwnerOf(raw.Config)] = true
+			names[app.StackOf(raw.Config)] = true
 		}
 	}
 	if len(names) == 0 {

@@ -119,7 +119,7 @@ func (j *Job) coverageProblems(ctx context.Context) ([]inventory.Problem, error)
 
 	nameConflict := j.checkNameConflict(project, j.owner(), first.App.Owner)
 	rejection := cmp.Or(j.checkArchive(), nameConflict)
-	if class, _ := plan.ClassOf(kind, first.App); class.Rolls() { // the App's instances form a cluster
+	if class, _ := plan.ClassOf(kind, first.App); class.AllowsRolling() { // the App's instances form a cluster
 		rejection = cmp.Or(j.checkCluster(), rejection)
 	}
 	switch {
@@ -146,7 +146,7 @@ func (p Policy) checkNameConflict(project inventory.Project, owner, stack string
 		sharesDestination := slices.ContainsFunc(app.BackupOf(raw.Config).Destinations(), func(name string) bool {
 			return slices.Contains(p.Destinations(), name)
 		})
-		itsStack := app.OwnerOf(raw.Config)
+		itsStack := app.StackOf(raw.Config)
 		return sharesDestination && cmp.Or(itsStack, raw.Config[app.KeyApp]) == owner && itsStack != stack
 	})
 	if len(conflicts) == 0 {
@@ -211,7 +211,7 @@ func (j *Job) uncoveredDataWarnings(project inventory.Project) []inventory.Probl
 		})
 		outside = append(outside, app.DataDisks(devices)...) // the writable disks; the loop below adds the read-only folders
 		for _, device := range devices {
-			if _, isData := app.ServerData(device); isData && app.IsTrue(device["readonly"]) {
+			if _, isData := app.ServerDataPath(device); isData && app.IsTrue(device["readonly"]) {
 				outside = append(outside, "folder "+device["source"]+" of the host")
 			}
 		}
@@ -249,10 +249,10 @@ func (j *Job) uncoveredDataWarnings(project inventory.Project) []inventory.Probl
 	case len(outside) > 0:
 		return []inventory.Problem{inventory.Warning(notCoveredTitle,
 			"a backup has only backup.folders, and the volumes that the provider creates. It lacks %s",
-			strings.Join(slices.Compact(slices.Sorted(slices.Values(outside))), ", ")).As(app.Once)}
+			strings.Join(slices.Compact(slices.Sorted(slices.Values(outside))), ", ")).As(app.ShownOnce)}
 	case len(j.desiredVolumes())+len(restoredUpstreams)+len(j.Folders) == 0:
 		note := inventory.Warning(notCoveredTitle, "it has no volumes, so its backups have no data. Root disks are not backed up")
-		return []inventory.Problem{note.As(app.Once)}
+		return []inventory.Problem{note.As(app.ShownOnce)}
 	}
 	return nil
 }

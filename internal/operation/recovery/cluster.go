@@ -112,7 +112,7 @@ func (j *Job) createClusterRestorePoint(ctx context.Context, opened *openedBacku
 // spaceForNewCluster returns the bytes needed in each pool for a return to a backup. Each member of the new cluster gets a copy of the seed while the
 // live volumes still exist.
 func (j *Job) spaceForNewCluster(seed backup.Volume) map[inventory.Location]uint64 {
-	if slices.ContainsFunc(j.live.Instances, func(raw incus.Instance) bool { return raw.Config[app.KeyReturn] != "" }) {
+	if slices.ContainsFunc(j.live.Instances, func(raw incus.Instance) bool { return raw.Config[app.KeyPendingReturn] != "" }) {
 		return nil // an interrupted return has already passed this check, and its members occupy the space now
 	}
 

@@ -135,7 +135,7 @@ func (s groupState) folderAdoptedSince(opened *openedBackup) string {
 			continue
 		}
 		for _, folder := range opened.Folders {
-			overlaps := app.Within(desired.Common.Folder, folder.Path) || app.Within(folder.Path, desired.Common.Folder)
+			overlaps := app.PathIsWithin(desired.Common.Folder, folder.Path) || app.PathIsWithin(folder.Path, desired.Common.Folder)
 			if overlaps && !folder.Empty && !slices.Contains(s.Folders, folder.Path) {
 				return folder.Path
 			}

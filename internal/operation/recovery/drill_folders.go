@@ -24,12 +24,12 @@ func (j *Job) standInName() string { return temporary.SandboxName(j.owner()) + "
 
 // drillMountsLive reports whether backup.drill_sees lets a drill mount the real server path.
 func (j *Job) drillMountsLive(source string) bool {
-	return slices.ContainsFunc(j.DrillSees, func(folder string) bool { return app.Within(source, folder) })
+	return slices.ContainsFunc(j.DrillSees, func(folder string) bool { return app.PathIsWithin(source, folder) })
 }
 
 // usesStandIn reports whether a drill mounts the stand-in volume in place of a server path or network share.
 func (j *Job) usesStandIn(source string) bool {
-	_, isData := app.ServerData(map[string]string{"type": "disk", "source": source}) // false for system paths
+	_, isData := app.ServerDataPath(map[string]string{"type": "disk", "source": source}) // false for system paths
 	isData = isData || slices.Contains(j.backedUpShares(), source)
 	isInBackupFolders := j.FolderOf(source) != ""
 	return (isData || isInBackupFolders) && !j.drillMountsLive(source)

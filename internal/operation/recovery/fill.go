@@ -77,7 +77,7 @@ func (j *Job) fillThroughAgent(ctx context.Context, name string, opened *openedB
 		if err := agent.Mount(ctx, target, volumes); err != nil {
 			return err
 		}
-		j.Engine.Instances().Log(ctx, "restore "+opened.String(), app.IsStep())
+		j.Engine.Instances().Log(ctx, "restore "+opened.String(), app.StepLogFields())
 		omitted, err := agent.Run(ctx, append([]string{"fill", opened.snapshot.ID, opened.snapshot.Owner, target}, slices.Sorted(maps.Keys(volumes))...)...)
 		j.warnOmittedMetadata(opened, omitted)
 		return checkResult(err)

@@ -89,7 +89,7 @@ func (j *Job) openBackup(ctx context.Context, c catalog, s backup.Snapshot) (*op
 	}
 	for n, folder := range m.Folders {
 		if folder.Shared { // the path of the shared storage or the name of the stack may have changed
-			m.Folders[n].Path = cmp.Or(j.Shared, folder.Path)
+			m.Folders[n].Path = cmp.Or(j.SharedFolder, folder.Path)
 		}
 	}
 

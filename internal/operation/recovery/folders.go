@@ -75,7 +75,7 @@ func (j *Job) compareFolders(ctx context.Context, s groupState, opened *openedBa
 		return selected, nil
 	}
 
-	if slices.Contains(vacant, j.Shared) { // the stack's folder in shared storage is empty, so check that the backup has its volumes there
+	if slices.Contains(vacant, j.SharedFolder) { // the stack's folder in shared storage is empty, so check that the backup has its volumes there
 		if err := checkStorageMatches(opened, nil, j.sharedVolumeKeys()); err != nil {
 			return selected, err
 		}
@@ -141,7 +141,7 @@ func (j *Job) checkFolderNotInBackup(opened *openedBackup, source string) error 
 func (j *Job) warnDifferingFiles(source string, gap backup.Gap) {
 	if gap.Differing > 0 {
 		j.warn("Existing files were kept", "%s has other files than the backup at %d of its paths, such as %q. A restore overwrites none. "+
-			"If you need them as they were, see %sguides/backup.md#get-one-file-back", source, gap.Differing, gap.Examples, app.Manual)
+			"If you need them as they were, see %sguides/backup.md#get-one-file-back", source, gap.Differing, gap.Examples, app.ManualURL)
 	}
 }
 
@@ -231,7 +231,7 @@ func (opened *openedBackup) transfer(t backup.Transfer, folder backup.Folder) ba
 func (j *Job) fetchFolders(ctx context.Context, r folderRestore) error {
 	for _, folder := range r.folders {
 		fetch := func(agent backup.Agent, t backup.Transfer) error {
-			j.Engine.Instances().Log(ctx, "restore folder "+folder.Path+" of "+r.from.String(), app.IsStep())
+			j.Engine.Instances().Log(ctx, "restore folder "+folder.Path+" of "+r.from.String(), app.StepLogFields())
 			omitted, err := agent.Fetch(ctx, r.from.transfer(t, folder))
 			j.warnOmittedMetadata(r.from, omitted)
 			return j.collectDamage(err)

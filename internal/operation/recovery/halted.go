@@ -56,7 +56,7 @@ func (h Halted) Check(ctx context.Context, e *rollout.Engine, owner string) erro
 			return validationError("this project has no homelabops_backup named %q. Refer to its id in backup", name)
 		}
 	}
-	return cmp.Or(h.checkNameConflict(project, owner, app.OwnerOf(own[0].Config)), h.checkRepositories(project, before.Scope))
+	return cmp.Or(h.checkNameConflict(project, owner, app.StackOf(own[0].Config)), h.checkRepositories(project, before.Scope))
 }
 
 // Apply stores the policy on each instance of the group whose current policy differs.

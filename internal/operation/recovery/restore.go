@@ -41,7 +41,7 @@ func (j *Job) groupState() groupState {
 func (j *Job) isServing() bool {
 	return !j.LostData && slices.ContainsFunc(j.live.Instances, func(raw incus.Instance) bool {
 		isUpstream := j.Wants[0].App.Restore[raw.Config[app.KeyApp]] // j.live includes the upstreams with restore = true
-		return !isUpstream && app.Current(raw.Config)[app.KeyPhase] == string(app.Active)
+		return !isUpstream && app.InCurrentFormat(raw.Config)[app.KeyPhase] == string(app.Active)
 	})
 }
 

@@ -43,13 +43,13 @@ func (j *Job) checkScope(ctx context.Context) error {
 		listed += ". Its shares are: " + inventory.Joined(shares)
 	}
 	for _, folder := range j.Folders {
-		overlaps := func(source string) bool { return app.Within(source, folder) || app.Within(folder, source) }
-		if folder != j.Shared && !slices.ContainsFunc(mounted, overlaps) { // the provider itself adds j.Shared, a stack's folder in shared storage
+		overlaps := func(source string) bool { return app.PathIsWithin(source, folder) || app.PathIsWithin(folder, source) }
+		if folder != j.SharedFolder && !slices.ContainsFunc(mounted, overlaps) { // the provider itself adds j.Shared, a stack's folder in shared storage
 			return validationError("backup.folders has %s, which it doesn't mount. Its paths of the server are: %s", folder, listed)
 		}
 	}
 	for _, folder := range j.DrillSees {
-		if !slices.ContainsFunc(mounted, func(source string) bool { return app.Within(source, folder) }) {
+		if !slices.ContainsFunc(mounted, func(source string) bool { return app.PathIsWithin(source, folder) }) {
 			return validationError("backup.drill_sees has %s, which is not one of its mounts or above one. Its paths of the server are: %s", folder, listed)
 		}
 	}
@@ -81,7 +81,7 @@ func (p Policy) checkRepositories(project inventory.Project, before app.Scope) e
 
 		repository := agents[0].Settings.Folder()
 		for _, folder := range p.Folders {
-			if app.Within(folder, repository) && !slices.Contains(before.Folders, folder) {
+			if app.PathIsWithin(folder, repository) && !slices.Contains(before.Folders, folder) {
 				return validationError("backup.folders has %s, which belongs to the repository of %q. Remove it, or choose another repository", folder, name)
 			}
 		}

@@ -53,7 +53,7 @@ func (j *Job) sharedVolumeKeys() (keys []string) {
 // instances may not have a backup policy yet.
 func sharedFolderOf(instances []incus.Instance) (shared string) {
 	for _, raw := range instances {
-		shared = cmp.Or(app.BackupOf(raw.Config).Shared, shared)
+		shared = cmp.Or(app.BackupOf(raw.Config).SharedFolder, shared)
 		for _, folder := range launcher.SharedFoldersOf(raw.Config) {
 			shared = cmp.Or(shared, path.Dir(folder)) // folder is the subfolder of one volume
 		}

@@ -34,7 +34,7 @@ func (t *trial) problems(ctx context.Context) []inventory.Problem {
 	all := t.validationErrors(offline)
 	if len(t.missingFeatures) > 0 {
 		all = append(all, inventory.Warning("Sandbox differs", "it lacks %s. Software that needs these to start fails there",
-			strings.Join(t.missingFeatures, ", ")).As(app.Once))
+			strings.Join(t.missingFeatures, ", ")).As(app.ShownOnce))
 	}
 
 	// Check each pool that the sandbox uses for free space, without an estimate of how much the sandbox needs.
@@ -66,7 +66,7 @@ func (t *trial) validationErrors(offlineNodes []string) (all []inventory.Problem
 		reject("it is on several nodes")
 	}
 	if kind, err := t.Engine.Types.Get(a.Type); err == nil && !a.Alone {
-		if class, _ := plan.ClassOf(kind, a); class.Rolls() { // old and new instances run together in an update, as the members of a cluster do
+		if class, _ := plan.ClassOf(kind, a); class.AllowsRolling() { // old and new instances run together in an update, as the members of a cluster do
 			reject("its instances form a cluster")
 		}
 		for _, spec := range kind.Type().Upstreams {

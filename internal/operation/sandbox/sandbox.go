@@ -63,7 +63,7 @@ func (s Sandbox) Run(ctx context.Context, fill Fill) (_ Passage, failure *rollou
 	}
 
 	results, err := t.start(ctx, fill)
-	s.Engine.Instances().Log(ctx, "delete the sandbox "+t.name, app.IsStep())
+	s.Engine.Instances().Log(ctx, "delete the sandbox "+t.name, app.StepLogFields())
 	cleanupErr := s.Engine.Sweeper(nil).Sweep(ctx, owner)
 	if err = cmp.Or(err, cleanupErr); err == nil {
 		return t.summarize(results), nil
@@ -105,7 +105,7 @@ func (t *trial) start(ctx context.Context, fill Fill) ([]rollout.Result, error) 
 	e := *t.Engine
 	e.Leases = nil       // take no locks on the server; the caller holds the lock of the live group
 	e.WithoutLogs = true // the instances get no log volumes
-	e.Instances().Log(ctx, "create the sandbox "+t.name, app.IsStep())
+	e.Instances().Log(ctx, "create the sandbox "+t.name, app.StepLogFields())
 
 	layout, err := t.layout()
 	if err == nil {

@@ -32,10 +32,10 @@ func (t *trial) chooseUpstreams() {
 		}
 
 		serving := slices.DeleteFunc(t.project.OfApp(name), func(raw incus.Instance) bool {
-			return app.Current(raw.Config)[app.KeyPhase] != string(app.Active)
+			return app.InCurrentFormat(raw.Config)[app.KeyPhase] != string(app.Active)
 		})
 		hasDataOrStack := func(raw incus.Instance) bool {
-			return app.HasDataDisk(raw.ExpandedDevices) || app.OwnerOf(raw.Config) != ""
+			return app.HasDataDisk(raw.ExpandedDevices) || app.StackOf(raw.Config) != ""
 		}
 		if !a.Restore[name] && slices.ContainsFunc(serving, hasDataOrStack) {
 			t.recordMissing(fmt.Sprintf("upstream App %q (it has data, and no restore = true)", name))

@@ -97,7 +97,7 @@ func (d *DataSource) Read(ctx context.Context, req datasource.ReadRequest, resp 
 	}
 	m.Upstreams = types.MapValueMust(types.StringType, upstreams)
 	resp.Diagnostics.Append(d.readRestorePoints(ctx, &m)...)
-	m.Lock, err = d.lock(ctx, name, domain.OwnerOf(first.Config))
+	m.Lock, err = d.lock(ctx, name, domain.StackOf(first.Config))
 	switch {
 	case errors.Is(err, incus.ErrForbidden):
 		resp.Diagnostics.AddAttributeWarning(path.Root("lock"), "Lock is not available", fmt.Sprintf("Could not read the lock of App %q: %s. Check lock_project in the provider configuration, and this client's access to that project.", name, err))

@@ -73,7 +73,7 @@ func (r *Reader) backupList(name string, list types.List) (entries []string) {
 func (r *Reader) backupFolders(name string, list types.List) (folders []string) {
 	for _, entry := range r.backupList(name, list) {
 		folder := gopath.Clean(entry)
-		overlaps := func(other string) bool { return app.Within(folder, other) || app.Within(other, folder) }
+		overlaps := func(other string) bool { return app.PathIsWithin(folder, other) || app.PathIsWithin(other, folder) }
 		hasRoot := gopath.IsAbs(folder) || strings.Contains(entry, ":/") // an absolute path, or a share such as "nas:/photos"
 		switch {
 		case !hasRoot || folder == "/":

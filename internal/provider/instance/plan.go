@@ -35,7 +35,7 @@ func (r *Resource) Check(p *workload.Planning) diag.Diagnostics {
 		}
 		text := fmt.Sprintf("the new instance gets a new root disk from its image. Volumes that are kept: %s. "+
 			"All other data of the old instance is deleted when the new instance is healthy.", kept)
-		p.Warnings = append(p.Warnings, app.Warning{Title: "Root disk will be replaced", Text: text, Kind: app.Routine})
+		p.Warnings = append(p.Warnings, app.Warning{Title: "Root disk will be replaced", Text: text, Kind: app.RoutineNotice})
 	}
 	return diags
 }

@@ -34,7 +34,7 @@ func Downtime(noun string, p plan.Plan, estimate *preflight.Estimate) app.Warnin
 	if len(p.Owned) > 0 {
 		text += fmt.Sprintf("\n\nUpstream App %s also stops, for the restore point.", inventory.Joined(p.Owned))
 	}
-	return app.Warnings{{Title: fmt.Sprintf("%s %q%s%s", noun, p.App, app.WillBeDown, duration), Text: text, Kind: app.Downtime}}
+	return app.Warnings{{Title: fmt.Sprintf("%s %q%s%s", noun, p.App, app.WillBeDown, duration), Text: text, Kind: app.DowntimeNotice}}
 }
 
 // Measured returns a line for the log with the measured downtime of each replica.

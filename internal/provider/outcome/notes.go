@@ -11,7 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// This file keeps plans from repeating notes. A note is a warning of the kind app.Once, about a configuration that may well be intended. Each plan records
+// This file keeps plans from repeating notes. A note is a warning of the kind app.ShownOnce, about a configuration that may well be intended. Each plan records
 // its notes in the resource's private state. Terraform saves that state only when it applies the plan, so a note is shown until an apply has begun.
 
 // NotesKey is the private state key for the notes that the user has seen.
@@ -51,7 +51,7 @@ func (n Notes) Filter(ctx context.Context, warnings app.Warnings) (shown app.War
 	seenBefore := len(stored.Seen)
 
 	for _, w := range warnings {
-		if w.Kind != app.Once {
+		if w.Kind != app.ShownOnce {
 			shown = append(shown, w)
 			continue
 		}

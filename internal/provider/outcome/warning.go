@@ -33,13 +33,13 @@ func Warnings(noun, name string, warnings app.Warnings) diag.Diagnostics {
 
 // joinToDowntime makes the routine warnings paragraphs of the warning about downtime, if there is one.
 func joinToDowntime(warnings app.Warnings) app.Warnings {
-	others := slices.DeleteFunc(slices.Clone(warnings), func(w app.Warning) bool { return w.Kind == app.Routine })
-	at := slices.IndexFunc(others, func(w app.Warning) bool { return w.Kind == app.Downtime })
+	others := slices.DeleteFunc(slices.Clone(warnings), func(w app.Warning) bool { return w.Kind == app.RoutineNotice })
+	at := slices.IndexFunc(others, func(w app.Warning) bool { return w.Kind == app.DowntimeNotice })
 	if at < 0 {
 		return warnings
 	}
 	for _, w := range warnings {
-		if w.Kind == app.Routine {
+		if w.Kind == app.RoutineNotice {
 			others[at].Text += "\n\n" + w.String()
 		}
 	}

@@ -44,8 +44,8 @@ func (d *argumentReader) readSharedStorage(ctx context.Context) {
 	}
 
 	export := nfsExport.FindStringSubmatch(m.NFS.ValueString())
-	// ServerData classifies an Incus disk device, so describe the path as one. isData is false for a relative path and for system folders such as /etc.
-	folder, isData := app.ServerData(map[string]string{"type": "disk", "source": path.Clean(m.Path.ValueString())})
+	// ServerDataPath classifies an Incus disk device, so describe the path as one. isData is false for a relative path and for system folders such as /etc.
+	folder, isData := app.ServerDataPath(map[string]string{"type": "disk", "source": path.Clean(m.Path.ValueString())})
 	switch {
 	case m.NFS.IsUnknown(), m.Path.IsUnknown(): // checked again when the values are known
 	case m.NFS.IsNull() == m.Path.IsNull():

@@ -94,8 +94,8 @@ func (d *argumentReader) readVolumes(ctx context.Context) {
 // readAdoptFolders validates the argument adopt_folders and stores the folders in d.Input.
 func (d *argumentReader) readAdoptFolders() {
 	for _, folder := range d.List("adopt_folders", d.config.AdoptFolders) {
-		// ServerData classifies an Incus disk device, so describe the folder as one. isData is false for a relative path and for system folders.
-		_, isData := app.ServerData(map[string]string{"type": "disk", "source": path.Clean(folder)})
+		// ServerDataPath classifies an Incus disk device, so describe the folder as one. isData is false for a relative path and for system folders.
+		_, isData := app.ServerDataPath(map[string]string{"type": "disk", "source": path.Clean(folder)})
 		if !isData || path.Clean(folder) == "/" {
 			d.Refuse(tfpath.Root("adopt_folders"), "Invalid folder", "adopt_folders has %q. "+
 				"Write the absolute path of a folder with data, such as /srv/appdata. "+

@@ -88,7 +88,7 @@ func (r Runner) backupTargets(project inventory.Project, name string) (chosen []
 		names = []string{name}
 	}
 	if len(names) == 0 {
-		return nil, fmt.Errorf("nothing in project %s has the argument `backup`. See %sguides/backup.md", r.Project, app.Manual)
+		return nil, fmt.Errorf("nothing in project %s has the argument `backup`. See %sguides/backup.md", r.Project, app.ManualURL)
 	}
 
 	for _, name := range names {
@@ -115,7 +115,7 @@ func (r Runner) backUpTo(ctx context.Context, project inventory.Project, t targe
 	if err != nil {
 		return Backup{}, err
 	}
-	r.Engine.Log(ctx, "back up to "+to, app.IsStep())
+	r.Engine.Log(ctx, "back up to "+to, app.StepLogFields())
 	if err := agents.BackUpNow(ctx, t.name); err != nil {
 		return Backup{}, err
 	}

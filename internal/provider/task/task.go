@@ -62,7 +62,7 @@ func (t target) noun() string {
 func targetsIn(project inventory.Project) map[string]target {
 	all := map[string]target{}
 	for _, raw := range project.Instances {
-		name := cmp.Or(app.OwnerOf(raw.Config), raw.Config[app.KeyApp]) // a service counts under the name of its stack
+		name := cmp.Or(app.StackOf(raw.Config), raw.Config[app.KeyApp]) // a service counts under the name of its stack
 		if name != "" && !temporary.IsInstance(raw.Name) && raw.Config[app.KeyLinkOf] == "" {
 			all[name] = target{name: name, instances: append(all[name].instances, raw)}
 		}

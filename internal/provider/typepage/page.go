@@ -28,7 +28,7 @@ var strategies = map[app.Class]string{
 
 var (
 	sentenceEnd = regexp.MustCompile(`\.\s+`)
-	repository  = strings.TrimSuffix(app.Manual, "docs/")
+	repository  = strings.TrimSuffix(app.ManualURL, "docs/")
 	yesOrNo     = map[bool]string{true: "yes", false: "no"}
 )
 

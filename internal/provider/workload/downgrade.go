@@ -40,7 +40,7 @@ func (p *Planning) keptVolumesAdvice(ctx context.Context) string {
 	}
 
 	return fmt.Sprintf("\n\n%s To return to that data instead, and lose what was written since, follow %s",
-		strings.Join(kept, " "), app.Manual+"guides/postgres.md#return-to-the-old-version")
+		strings.Join(kept, " "), app.ManualURL+"guides/postgres.md#return-to-the-old-version")
 }
 
 // restorePointAdvice points to a restore point that was taken with the requested image.

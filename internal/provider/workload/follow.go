@@ -60,7 +60,7 @@ func (d *Draft) hasData(record *follow.Record) bool {
 // mayConvertData reports whether a new version could change persistent data, either the workload's own or that of an upstream such as its database.
 func (d *Draft) mayConvertData(record *follow.Record, p plan.Plan) bool {
 	a := d.Want.App
-	formsCluster := p.Class.Rolls()
+	formsCluster := p.Class.AllowsRolling()
 	return record.HasData(a) || formsCluster || preflight.ConnectsByName(d.Renderer, a, p)
 }
 

@@ -76,7 +76,7 @@ func (o *opened) Refresh(ctx context.Context) (saved any, diags diag.Diagnostics
 
 // warnOfGoneVolumes is about the replicas that have lost their instance since the last apply. A member of a cluster gets its data from the others.
 func (o *opened) warnOfGoneVolumes(ctx context.Context, now inventory.App) diag.Diagnostics {
-	if class, _ := o.before.Class(); len(now.Hidden) > 0 || (class.Rolls() && !now.Empty()) {
+	if class, _ := o.before.Class(); len(now.Hidden) > 0 || (class.AllowsRolling() && !now.Empty()) {
 		return nil
 	}
 

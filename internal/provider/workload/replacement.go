@@ -30,7 +30,7 @@ func (p *Planning) checkRenaming() diag.Diagnostics {
 
 // checkRenamedClass rejects the rename of a workload whose instances form a cluster, because the cluster's data contains their names.
 func checkRenamedClass(noun, name string, class app.Class) (diags diag.Diagnostics) {
-	if class.Rolls() { // only clusters are updated one replica at a time with old and new instances running together
+	if class.AllowsRolling() { // only clusters are updated one replica at a time with old and new instances running together
 		diags.Append(outcome.Refusal("%s %q: its instances form a cluster, whose data has their names. "+
 			"Keep the name, or set renamed_from = \"\" to start without the data.\n\nNothing was changed.", noun, name))
 	}

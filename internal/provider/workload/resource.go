@@ -54,7 +54,7 @@ func (r *Resource) ValidateConfig(ctx context.Context, req resource.ValidateConf
 		resp.Diagnostics.Append(d.Diagnostics()...)
 		resp.Diagnostics.Append(warnOfDeprecated(req.Config, d)...)
 		resp.Diagnostics.Append(warnOfIneffectiveRetry(config.Shared())...)
-		if class, known := d.Class(); known && class.Rolls() && hasRunningFalse(req.Config.Raw) {
+		if class, known := d.Class(); known && class.AllowsRolling() && hasRunningFalse(req.Config.Raw) {
 			resp.Diagnostics.Append(outcome.RefusalAt("running", "The instances of this App form a cluster, "+
 				"which may not come back by itself after all of them have stopped. Remove running = false."))
 		}

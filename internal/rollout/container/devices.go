@@ -23,7 +23,7 @@ func delegateDeviceWait(config map[string]string, devices map[string]map[string]
 	}
 	for name, device := range devices {
 		if isRequiredHostDevice(device) {
-			devices[name] = app.Adapted(device, map[string]string{"required": "false", launcher.AwaitedKey: "true"})
+			devices[name] = app.AdaptDevice(device, map[string]string{"required": "false", launcher.AwaitedKey: "true"})
 		}
 	}
 }

@@ -142,6 +142,6 @@ func (s *Setup) readServerAddresses(ctx context.Context, instances *instance.Cli
 // bridgeLANDevice turns the macvlan device on the LAN into a bridged device, if its parent is a bridge.
 func (s *Setup) bridgeLANDevice(devices map[string]map[string]string) {
 	if device := devices[launcher.LANDevice]; s.bridgesLAN && device != nil {
-		devices[launcher.LANDevice] = app.Adapted(device, map[string]string{"nictype": "bridged"})
+		devices[launcher.LANDevice] = app.AdaptDevice(device, map[string]string{"nictype": "bridged"})
 	}
 }

@@ -43,7 +43,7 @@ func shareProblems(target site.Site, spec renderer.Spec) (all []inventory.Proble
 		if share.IsNFS() && !mapsOwners {
 			all = append(all, inventory.Warning("Owners are not mapped", "on the share %s, the service has the rights of any other user, "+
 				"and files seem to belong to user 65534. That is enough if the NAS maps all users to one. %s", share,
-				strings.TrimSuffix(hostpath.OwnersAdvice(spec.InPlace.Config[app.KeyService]), ".")).As(app.Once))
+				strings.TrimSuffix(hostpath.OwnersAdvice(spec.InPlace.Config[app.KeyService]), ".")).As(app.ShownOnce))
 		}
 	}
 	return all

@@ -52,7 +52,7 @@ func envOf(i *inventory.Instance, imageEnv map[string]string) map[string]string 
 func dataMounts(i *inventory.Instance) map[string]string {
 	all := map[string]string{}
 	for name, device := range i.Devices {
-		device = app.AsWritten(device) // as the user has configured it, without the provider's adaptations
+		device = app.DeviceAsWritten(device) // as the user has configured it, without the provider's adaptations
 		if name != app.LogDevice && app.HasDataDisk(map[string]map[string]string{name: device}) {
 			all[path.Clean(device["path"])] = device["source"]
 		}
@@ -63,7 +63,7 @@ func dataMounts(i *inventory.Instance) map[string]string {
 // containingMount returns the path of the innermost mount that contains folder, or "" if there is none.
 func containingMount(mounts map[string]string, folder string) (found string) {
 	for at := range mounts {
-		if app.Within(folder, at) && len(at) > len(found) {
+		if app.PathIsWithin(folder, at) && len(at) > len(found) {
 			found = at
 		}
 	}

@@ -121,7 +121,7 @@ func TestEarlierDataNeedsItsVersionAndItsMount(t *testing.T) {
 		want := plan.Request{Start: plan.Startup{Accepts: c.accepts}}
 		want.App.Volumes = []renderer.Volume{{Path: c.mount, Common: &renderer.CommonVolume{Owner: "shop", Key: c.key}}}
 		want.App.Volumes = append(want.App.Volumes, renderer.Volume{Path: c.folder, Common: &renderer.CommonVolume{Owner: "shop", Key: "anonymous"}})
-		tags := map[string]string{app.KeyHistory: then.String(), app.KeyData: "PostgreSQL 17"}
+		tags := map[string]string{app.KeyHistory: then.String(), app.KeyDatabase: "PostgreSQL 17"}
 
 		err := database.CheckEarlier(want, map[string]string{"PG_MAJOR": c.major, "PGDATA": c.folder}, map[string]map[string]string{"shop-" + c.key: tags})
 		if (err != nil) != (c.want != "") || !strings.Contains(fmt.Sprint(err), c.want) {
@@ -132,7 +132,7 @@ func TestEarlierDataNeedsItsVersionAndItsMount(t *testing.T) {
 	var perNode plan.Request
 	perNode.Replicas, perNode.Nodes = app.Replicas{PerNode: true}, []string{"m1"}
 	perNode.App.Name, perNode.App.Volumes = "db", []renderer.Volume{{Name: "data", Path: "/pg"}}
-	volumes := map[string]map[string]string{"db-m1-data": {app.KeyData: "PostgreSQL 17"}}
+	volumes := map[string]map[string]string{"db-m1-data": {app.KeyDatabase: "PostgreSQL 17"}}
 	err := database.CheckEarlier(perNode, map[string]string{"PG_MAJOR": "18", "PGDATA": "/pg"}, volumes)
 	if !strings.Contains(fmt.Sprint(err), "has the data of PostgreSQL 17") {
 		t.Errorf("with a replica on each node: %v", err)

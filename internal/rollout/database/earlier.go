@@ -37,11 +37,11 @@ func CheckEarlier(want plan.Request, env map[string]string, volumes map[string]m
 		lastBuild, _ := plan.ParseHistory(volumeTags).OwnBuild(want.App.Config[app.KeyService])
 		oldMountPath := containingMount(lastBuild.Mounts, d.Folder)
 
-		// The tag app.KeyData has a value such as "PostgreSQL 17.5". Start.Accepts is a version that the user has accepted despite the old data. Refusal's
+		// The tag app.KeyDatabase has a value such as "PostgreSQL 17.5". Start.Accepts is a version that the user has accepted despite the old data. Refusal's
 		// last argument only goes into its message, which is not used here.
-		software, release, _ := strings.Cut(volumeTags[app.KeyData], " ")
+		software, release, _ := strings.Cut(volumeTags[app.KeyDatabase], " ")
 		isOtherMajor := version.Database{Software: software, Version: release}.Refusal(imageDatabase, want.Start.Accepts, "") != ""
-		if isOtherMajor && app.Overlap(v.Path, d.Folder) {
+		if isOtherMajor && app.PathsOverlap(v.Path, d.Folder) {
 			return fmt.Errorf("has the data of %s %s, but the image of %s has %s. Restore it with the image %q and the mounts of that time, and then upgrade",
 				software, release, want.App.Name, imageDatabase.Version, lastBuild.Image)
 		}

@@ -41,7 +41,7 @@ type Server interface {
 // folder of its mounts, or the database of the old instance.
 func (s NewInstance) Check(ctx context.Context, server Server) error {
 	d := Of(envOf(s.New, s.ImageEnv))
-	mayBeEmpty := slices.ContainsFunc(s.MayBeEmptyAt, func(at string) bool { return app.Overlap(at, d.Folder) })
+	mayBeEmpty := slices.ContainsFunc(s.MayBeEmptyAt, func(at string) bool { return app.PathsOverlap(at, d.Folder) })
 	if d.Software == "" || mayBeEmpty {
 		return nil
 	}
@@ -107,7 +107,7 @@ func (s NewInstance) hasInitialized(d Database, times map[string]time.Time) bool
 func (s NewInstance) earlierDatabasePatterns(d Database) (patterns []string) {
 	for at, source := range dataMounts(s.New) {
 		isServiceVolume := s.service() != "" && !path.IsAbs(source) // an absolute source is a host folder
-		if app.Overlap(at, d.Folder) || isServiceVolume {
+		if app.PathsOverlap(at, d.Folder) || isServiceVolume {
 			// Look in the mount itself, in its subfolders, and in VERSION/docker, which is the layout of the images since PostgreSQL 18.
 			patterns = append(patterns, joinEach(at, []string{d.initMarkers[0], "*/" + d.initMarkers[0], "*/docker/" + d.initMarkers[0]})...)
 		}

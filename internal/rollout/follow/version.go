@@ -73,7 +73,7 @@ func VersionWarnings(ctx context.Context, e *rollout.Engine, apps []rollout.Plan
 		warning := inventory.Warning("Followed image has no version", "%q doesn't say which version it contains. A new major version is "+
 			"therefore not held back, although it may convert the data. To avoid that, follow a tag that names the major version", a.Want.App.Image)
 		if !a.Plan.ChangesDigest(a.Want.Expected) { // unless the image is updated now, stop showing the warning after the next apply
-			warning.Kind = app.Once
+			warning.Kind = app.ShownOnce
 		}
 		all = append(all, warning)
 	}

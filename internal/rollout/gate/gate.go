@@ -58,7 +58,7 @@ func (g Gate) Pass(ctx context.Context, target *health.Monitored, limits Limits)
 			return passage, err
 		}
 
-		g.Instances.Log(ctx, target.Name+" has exited; start it again", app.IsStep())
+		g.Instances.Log(ctx, target.Name+" has exited; start it again", app.StepLogFields())
 		g.Schedule.RecordExit()
 		if isUpstreamPending {
 			limits.Deadline = g.awaitLooseUpstreams(ctx, limits)

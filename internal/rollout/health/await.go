@@ -113,10 +113,10 @@ func (c *Checker) progressLogger(ctx context.Context, instance string, gate *Gat
 		}
 		lastLogged, since = now, gate.Since()
 		if since.IsZero() {
-			c.Log(ctx, fmt.Sprintf("%s is not healthy yet, %s left: %s", instance, retry.Seconds(gate.Deadline.Sub(now)), gate.Last()), app.IsProgress())
+			c.Log(ctx, fmt.Sprintf("%s is not healthy yet, %s left: %s", instance, retry.Seconds(gate.Deadline.Sub(now)), gate.Last()), app.ProgressLogFields())
 			return
 		}
-		c.Log(ctx, fmt.Sprintf("%s is healthy and must stay healthy for another %s", instance, retry.Seconds(gate.MinHealthy-now.Sub(since))), app.IsProgress())
+		c.Log(ctx, fmt.Sprintf("%s is healthy and must stay healthy for another %s", instance, retry.Seconds(gate.MinHealthy-now.Sub(since))), app.ProgressLogFields())
 	}
 }
 

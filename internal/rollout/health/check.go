@@ -85,7 +85,7 @@ type Monitored struct {
 	process      process
 	stoppedSince time.Time
 	silentBridge string // from which it had no address when it last ran
-	ended        bool   // the main process has ended as app.KeyEnds allows
+	ended        bool   // the main process has ended as app.KeyExitPolicy allows
 	setup        setup
 	misses       int
 	longestWait  time.Duration // for its turn with a command; 0 outside a gate

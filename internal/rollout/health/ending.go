@@ -9,12 +9,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// This file checks instances whose main process is allowed or required to exit, such as a one-off job in a stack. They have the tag app.KeyEnds, and
+// This file checks instances whose main process is allowed or required to exit, such as a one-off job in a stack. They have the tag app.KeyExitPolicy, and
 // count as healthy once they have exited with status 0.
 
 // mayEnd reports whether the App's current or previous configuration allows the main process to exit.
 func (s *Monitored) mayEnd() bool {
-	return s.App.Config[app.KeyEnds] != "" || (s.Previous != nil && s.Previous.Config[app.KeyEnds] != "")
+	return s.App.Config[app.KeyExitPolicy] != "" || (s.Previous != nil && s.Previous.Config[app.KeyExitPolicy] != "")
 }
 
 // checkCompletion checks an instance whose main process may exit. If decided is true, unhealthy is the result of the health check. Otherwise the caller
@@ -28,10 +28,10 @@ func (c *Checker) checkCompletion(ctx context.Context, s *Monitored) (decided bo
 	switch {
 	case err != nil:
 		return true, fmt.Errorf("could not read instance %s: %w", s.Name, err)
-	case i == nil || i.Config[app.KeyEnds] == "" || (s.CreatedByRun != "" && i.Config[app.KeyRun] != s.CreatedByRun):
+	case i == nil || i.Config[app.KeyExitPolicy] == "" || (s.CreatedByRun != "" && i.Config[app.KeyRun] != s.CreatedByRun):
 		// The instance is gone, must keep running, or was replaced by another apply. The ordinary check handles all of these.
 		return false, nil
-	case i.Running() && i.Config[app.KeyEnds] == app.MustEnd:
+	case i.Running() && i.Config[app.KeyExitPolicy] == app.MustEnd:
 		s.Seen = i
 		return true, errors.New("it has not ended yet")
 	case i.Running(): // it may exit, but doesn't have to

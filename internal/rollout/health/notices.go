@@ -13,7 +13,7 @@ import (
 // This file produces the warnings with which a plan describes the health gate of an App. Stacks reuse the exported titles and texts.
 //
 // Besides the health check, the gate may run the page check: HTTP requests that worked in the old version must also work in the new one. A warning marked
-// app.Routine describes an ordinary update, and one marked app.Once is no longer shown after an apply.
+// app.RoutineNotice describes an ordinary update, and one marked app.ShownOnce is no longer shown after an apply.
 
 // Titles of warnings.
 const (
@@ -51,7 +51,7 @@ func (u Update) Warnings() []inventory.Problem {
 	switch {
 	case hasPages && u.HasDowntime:
 		demands := strings.Join(u.Pages.RequirementsText(), ", and ")
-		p = inventory.Warning(GateTitle, "the new instance passes if it is healthy, and %s", demands).As(app.Routine)
+		p = inventory.Warning(GateTitle, "the new instance passes if it is healthy, and %s", demands).As(app.RoutineNotice)
 	case hasPages, !takesCheckFromImage(u.Kind, u.App), len(check.Command) > 0: // the gate has a meaningful check
 		return nil
 	case u.Replaces && hasData:
@@ -75,7 +75,7 @@ func (u Update) noCheckWarning() inventory.Problem {
 	p := inventory.Warning(NoCheckTitle, "%s, so an instance counts as healthy if it keeps running. "+
 		"A version that runs but doesn't work is not rolled back. Set health with http, tcp or exec", why)
 	if u.Replaces {
-		return p.As(app.Routine)
+		return p.As(app.RoutineNotice)
 	}
-	return p.As(app.Once)
+	return p.As(app.ShownOnce)
 }

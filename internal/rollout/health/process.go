@@ -126,7 +126,7 @@ func (c *Checker) StillRuns(ctx context.Context, s *Monitored) error {
 	if err != nil || s.process.healthyStart.IsZero() || (raw.Running() && s.process.healthyStart.Equal(raw.LastUsedAt)) {
 		return nil // a failed request proves nothing about an instance that has passed all its checks
 	}
-	if mayExit := raw.Config[app.KeyEnds] != ""; mayExit && c.checkExitStatus(ctx, s.Name) == nil {
+	if mayExit := raw.Config[app.KeyExitPolicy] != ""; mayExit && c.checkExitStatus(ctx, s.Name) == nil {
 		return nil
 	}
 	return fmt.Errorf("instance %s has stopped or restarted while other instances were updated", s.Name)

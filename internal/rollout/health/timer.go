@@ -46,9 +46,9 @@ func (t *deadlineAdjuster) adjust(ctx context.Context, e verdict.Evidence) {
 func (t *deadlineAdjuster) log(ctx context.Context, timing verdict.Timing) {
 	switch timing {
 	case verdict.Writing:
-		t.checker.Log(ctx, fmt.Sprintf("%s gets more time while data is written or steps are logged, up to %s", t.instance, retry.Text(verdict.WritingLimit)), app.IsStep())
+		t.checker.Log(ctx, fmt.Sprintf("%s gets more time while data is written or steps are logged, up to %s", t.instance, retry.Text(verdict.WritingLimit)), app.StepLogFields())
 	case verdict.Idle:
-		t.checker.Log(ctx, fmt.Sprintf("%s has been idle with the same error for %s; stop waiting", t.instance, retry.Text(verdict.IdleLimit)), app.IsStep())
+		t.checker.Log(ctx, fmt.Sprintf("%s has been idle with the same error for %s; stop waiting", t.instance, retry.Text(verdict.IdleLimit)), app.StepLogFields())
 	case verdict.AsSet:
 	}
 }

@@ -29,7 +29,7 @@ var (
 // run inside the instance, or if the instance is a cluster member or a job that must exit.
 // Fields that are not set in timing are taken from the image, or else from the defaults.
 func WatchOf(ctx context.Context, kind renderer.Renderer, a renderer.App, config map[string]string, timing app.Timing, timeout time.Duration) launcher.Watch {
-	if formsCluster(kind, a) || config[app.KeyEnds] == app.MustEnd {
+	if formsCluster(kind, a) || config[app.KeyExitPolicy] == app.MustEnd {
 		return launcher.Watch{}
 	}
 
@@ -55,7 +55,7 @@ func WatchOf(ctx context.Context, kind renderer.Renderer, a renderer.App, config
 func formsCluster(kind renderer.Renderer, a renderer.App) bool {
 	_, isClustered := kind.(renderer.Clustered)
 	if classer, varies := kind.(renderer.Classer); varies && isClustered {
-		return classer.Class(a).Rolls() // false for a single instance, which is not replaced by a rolling update
+		return classer.Class(a).AllowsRolling() // false for a single instance, which is not replaced by a rolling update
 	}
 	return isClustered
 }

@@ -2,7 +2,7 @@
 // helper container (package toolbox), and then adapts the Incus devices: it maps file owners, includes nested file systems, and expands a folder in /dev
 // into its device nodes.
 //
-// These adaptations never show up as a change in a plan, because an adapted device keeps its original values in the tag app.KeyFitted, and an added
+// These adaptations never show up as a change in a plan, because an adapted device keeps its original values in the tag app.KeyOriginalValues, and an added
 // device has the tag app.KeyPartOf.
 package hostpath
 
@@ -67,7 +67,7 @@ func (c Container) fitFolder(ctx context.Context, tools *toolbox.Toolbox, name s
 
 	// FileSystems starts with the file system of the path itself, which is followed by the nested ones.
 	// An old device that was not adapted did not include the nested file systems, so the service may have written below their mount points.
-	gainsFileSystems := wasMounted && len(found.FileSystems) > 1 && c.Old.OwnDevices[name][app.KeyFitted] == ""
+	gainsFileSystems := wasMounted && len(found.FileSystems) > 1 && c.Old.OwnDevices[name][app.KeyOriginalValues] == ""
 	if gainsFileSystems && c.Old.OwnDevices[name]["readonly"] == "" {
 		c.Warn("Files may be hidden", "the service now sees the file systems below %[1]s, such as %[2]s. They cover what it has written there before. "+
 			"To see that, run `mount --bind %[1]s FOLDER` on the server.", source, path.Join(source, found.FileSystems[1].Path))
@@ -93,7 +93,7 @@ func (c Container) mountTree(name string, found toolbox.Path) error {
 	if found.Folder && !readOnly && (privileged || canMapAll) {
 		changes["recursive"], found.FileSystems = "true", nil // one mount covers all file systems, so the loop below has nothing to do
 	}
-	c.Devices[name] = app.Adapted(configured, changes)
+	c.Devices[name] = app.AdaptDevice(configured, changes)
 
 	for n, f := range found.FileSystems {
 		source, mountPath := path.Join(configured["source"], f.Path), path.Join(configured["path"], f.Path)
@@ -125,7 +125,7 @@ func (c Container) mountTree(name string, found toolbox.Path) error {
 // isCoveredByMount reports whether the path at is hidden by another device that the user has mounted below folder.
 func (c Container) isCoveredByMount(folder, at string) bool {
 	for _, device := range c.Devices {
-		if device[app.KeyPartOf] == "" && strings.HasPrefix(device["path"], folder+"/") && app.Within(at, device["path"]) {
+		if device[app.KeyPartOf] == "" && strings.HasPrefix(device["path"], folder+"/") && app.PathIsWithin(at, device["path"]) {
 			return true
 		}
 	}
@@ -163,7 +163,7 @@ func (c Container) fitDeviceFolder(ctx context.Context, tools *toolbox.Toolbox, 
 
 	nodes, err := tools.Run(ctx, launcher.Nodes, pathInToolbox, incus.ExecPost{})
 	// Disable the configured device. nodes has the relative path of one device node per line.
-	c.Devices[name] = app.Adapted(configured, map[string]string{"type": "none", "source": "", "path": ""})
+	c.Devices[name] = app.AdaptDevice(configured, map[string]string{"type": "none", "source": "", "path": ""})
 	for node := range strings.Lines(nodes) {
 		node = strings.TrimSuffix(node, "\n")
 		c.addPart(name, map[string]string{

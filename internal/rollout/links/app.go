@@ -76,7 +76,7 @@ func (p *Placement) RunsAsWanted() bool {
 	}
 	raw := p.Instances[0]
 	hasSettings := raw.Config["environment."+link.Variable] == p.settingsJSON() && maps.Equal(raw.Devices["tunnel"], p.devices()["tunnel"])
-	keepsRunning := raw.Running() && raw.Config[app.KeyPaused] == "" // an interrupted destroy may have paused its automatic restarts
+	keepsRunning := raw.Running() && raw.Config[app.KeyRestartsOff] == "" // an interrupted destroy may have paused its automatic restarts
 	return keepsRunning && raw.Name == p.Name() && raw.Config[app.KeyPhase] == string(app.Active) && hasSettings
 }
 

@@ -93,7 +93,7 @@ func (m *Cluster) Recover(ctx context.Context) {
 
 // startMember starts a stopped instance, and waits until it has an address.
 func (m *Cluster) startMember(ctx context.Context, t plan.Task, i *inventory.Instance) error {
-	m.Log(ctx, "start "+i.Name, app.IsStep())
+	m.Log(ctx, "start "+i.Name, app.StepLogFields())
 	if i == t.Current && len(m.Want.App.Upstreams) > 0 {
 		m.Router.TryRefresh(ctx, i) // the instance may read the addresses of its upstreams only when it starts
 	}

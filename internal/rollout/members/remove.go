@@ -77,7 +77,7 @@ func (m *Cluster) deleteMember(ctx context.Context, i *inventory.Instance) error
 
 // removeFromCluster calls Leave, and adds a log line and context to the error. It is for removals that are not a step of an update strategy.
 func (m *Cluster) removeFromCluster(ctx context.Context, key string, i *inventory.Instance) error {
-	m.Log(ctx, "remove "+i.Name+" from its cluster", app.IsStep())
+	m.Log(ctx, "remove "+i.Name+" from its cluster", app.StepLogFields())
 	if err := m.Leave(ctx, key, i); err != nil {
 		return fmt.Errorf("could not remove %s from the App's cluster: %w", i.Name, err)
 	}

@@ -22,7 +22,7 @@ import (
 // for the new path in the same change.
 func (c PlannedChange) mountPathWarnings(old *inventory.Instance, newVolume renderer.Volume) (all []inventory.Problem) {
 	for _, device := range slices.Sorted(maps.Keys(old.Mounts)) {
-		oldPath := app.AsWritten(old.OwnDevices[device])["path"] // as the user configured it
+		oldPath := app.DeviceAsWritten(old.OwnDevices[device])["path"] // as the user configured it
 		pathStillMounted := slices.ContainsFunc(c.Want.App.Volumes, func(other renderer.Volume) bool { return other.Path == oldPath })
 		isAffected := device == newVolume.Name || strings.HasPrefix(oldPath, newVolume.Path+"/")
 		isListedInDevices := c.Want.App.Devices[device] != nil

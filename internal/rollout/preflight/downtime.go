@@ -160,7 +160,7 @@ func (c PlannedChange) estimateStartup() startupTime {
 
 	// The health gate is downtime only if it holds clients back. Otherwise they reach the instance as soon as it listens.
 	a := c.Want.App
-	isOneOffJob := a.Config[app.KeyEnds] == app.MustEnd
+	isOneOffJob := a.Config[app.KeyExitPolicy] == app.MustEnd
 	isLongRunningService := a.IsService() && !isOneOffJob
 	if c.Want.Endpoint != nil || len(a.Ports) > 0 || c.Plan.Strategy == plan.MajorUpgrade || isLongRunningService {
 		startup.gate = c.Want.Rollout.MinHealthyTime

@@ -38,7 +38,7 @@ type volumeChange struct {
 // containingMount returns the innermost mount that contains the path at, and whether there is one.
 func containingMount(all []volumeMount, at string) (found volumeMount, ok bool) {
 	for _, m := range all {
-		if app.Within(at, m.path) && len(m.path) > len(found.path) {
+		if app.PathIsWithin(at, m.path) && len(m.path) > len(found.path) {
 			found, ok = m, true
 		}
 	}
@@ -62,7 +62,7 @@ func volumeChanges(before, after []volumeMount) (all []volumeChange) {
 // emptyVolumeProblems returns a problem for each path of a replica that has data in one volume now, and would be in an empty volume afterwards. It skips
 // Apps with rolling updates, and services, because a stack checks its own volumes.
 func (c PlannedChange) emptyVolumeProblems(ctx context.Context, t plan.Task) (all []inventory.Problem, err error) {
-	if !t.Creates() || c.Want.App.IsService() || c.Plan.Class.Rolls() {
+	if !t.Creates() || c.Want.App.IsService() || c.Plan.Class.AllowsRolling() {
 		return nil, nil
 	}
 
@@ -126,7 +126,7 @@ func (c PlannedChange) newPathProblems(ctx context.Context, old *inventory.Insta
 func (c PlannedChange) previousMounts(ctx context.Context, t plan.Task) (all []volumeMount, err error) {
 	if old := t.Current; old != nil {
 		for _, device := range slices.Sorted(maps.Keys(old.Mounts)) {
-			at, m := app.AsWritten(old.OwnDevices[device])["path"], old.Mounts[device]
+			at, m := app.DeviceAsWritten(old.OwnDevices[device])["path"], old.Mounts[device]
 			if at != "" {
 				all = append(all, volumeMount{device, at, incus.FileTree{Pool: m.Pool, Volume: m.Volume, Member: old.LocationOf(device).Node}})
 			}

@@ -21,7 +21,7 @@ import (
 // hostFolders returns the configured devices that mount a folder of the host. It skips devices that the provider has added itself.
 func hostFolders(devices map[string]map[string]string) (all []map[string]string) {
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
-		device := app.AsWritten(devices[name])
+		device := app.DeviceAsWritten(devices[name])
 		isAddedByProvider := device[app.KeyPartOf] != ""
 		if app.IsHostPath(device) && device["path"] != "" && !isAddedByProvider {
 			all = append(all, device)
@@ -72,14 +72,14 @@ func (c PlannedChange) hiddenFolders(ctx context.Context, old *inventory.Instanc
 // path. Nothing is hidden if one of the new devices mounts a writable host folder there, on top of the volume.
 func hiddenPath(folderPath, volumePath string, devices map[string]map[string]string) (at string, isHidden bool) {
 	at = folderPath
-	if app.Within(volumePath, folderPath) {
+	if app.PathIsWithin(volumePath, folderPath) {
 		at = volumePath
 	}
 
 	stillMounted := slices.ContainsFunc(writableHostFolders(devices), func(device map[string]string) bool {
-		return app.Within(at, device["path"]) && app.Within(device["path"], volumePath)
+		return app.PathIsWithin(at, device["path"]) && app.PathIsWithin(device["path"], volumePath)
 	})
-	return at, app.Within(at, volumePath) && !stillMounted
+	return at, app.PathIsWithin(at, volumePath) && !stillMounted
 }
 
 // mayHaveFiles reports whether a folder contains a file. It also returns true if the folder can't be read.
@@ -99,7 +99,7 @@ func (c PlannedChange) folderWarnings() (all []inventory.Problem) {
 
 		for _, newDevice := range writableHostFolders(c.Want.App.Devices) {
 			for _, name := range slices.Sorted(maps.Keys(t.Current.OwnDevices)) {
-				oldDevice := app.AsWritten(t.Current.OwnDevices[name])
+				oldDevice := app.DeviceAsWritten(t.Current.OwnDevices[name])
 				// DataDisks describes the device if it is a writable disk that outlives the instance, and otherwise returns nothing.
 				descriptions := app.DataDisks(map[string]map[string]string{name: oldDevice})
 				samePath := path.Clean(oldDevice["path"]) == path.Clean(newDevice["path"])

@@ -192,7 +192,7 @@ func (c *projectCheck) checkLimits(ctx context.Context, planned []plannedInstanc
 			isBlueGreen := c.Plan.Class.Atomic()
 			alreadyCounted := !isBlueGreen && hasReplacement
 			// A rolling update may replace instances before it adds any, and so use the room that is counted for the added replicas.
-			usesRoomOfAddedReplica := c.Plan.Class.Rolls() && c.Plan.Has(plan.Create)
+			usesRoomOfAddedReplica := c.Plan.Class.AllowsRolling() && c.Plan.Has(plan.Create)
 			if alreadyCounted || usesRoomOfAddedReplica {
 				continue
 			}

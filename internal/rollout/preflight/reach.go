@@ -32,7 +32,7 @@ func NeedsReach(a renderer.App, p plan.Plan) bool {
 // replicasFormCluster reports whether an App has several replicas that connect to each other, such as the members of etcd.
 func replicasFormCluster(p plan.Plan) bool {
 	replicaCount := len(p.Rendered)
-	isClusterSoftware := p.Class.Rolls() && p.Class != app.ScaleOut // it has rolling updates, and its replicas are not independent
+	isClusterSoftware := p.Class.AllowsRolling() && p.Class != app.ScaleOut // it has rolling updates, and its replicas are not independent
 	return isClusterSoftware && replicaCount > 1
 }
 
@@ -83,7 +83,7 @@ func adviceOnNetwork(network string) string {
 
 // unreachableProblem returns an error with the given text if the App is new and needsDirectAccess is set, and otherwise a warning.
 func (c PlannedChange) unreachableProblem(needsDirectAccess bool, text string) inventory.Problem {
-	text += "\n\nSee " + app.Manual + "guides/clusters.md#connect-the-nodes"
+	text += "\n\nSee " + app.ManualURL + "guides/clusters.md#connect-the-nodes"
 	if isDeployed := !c.Want.Prior.New || c.Want.Prior.Replaced || c.Seen.First() != nil; isDeployed || !needsDirectAccess {
 		return inventory.Warning("Apps can't reach each other", "%s", text)
 	}

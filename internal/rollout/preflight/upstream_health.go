@@ -57,7 +57,7 @@ func (c PlannedChange) checkUpstreamInstance(ctx context.Context, i *inventory.I
 	if err != nil {
 		return err
 	}
-	if class, _ := plan.ClassOf(kind, want.App); class.Rolls() { // cluster software, whose replicas are replaced one at a time
+	if class, _ := plan.ClassOf(kind, want.App); class.AllowsRolling() { // cluster software, whose replicas are replaced one at a time
 		return nil
 	}
 	prober, replicaConfig := c.Upstreams.Look, want.AppOf(i.Tags.Replica)

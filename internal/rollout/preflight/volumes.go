@@ -36,7 +36,7 @@ func (c PlannedChange) volumeProblems(ctx context.Context) ([]inventory.Problem,
 			return nil, err
 		}
 		all = slices.Concat(all, c.dataProblems(t), emptied)
-		if t.Action == plan.Create && !c.Plan.Class.Rolls() {
+		if t.Action == plan.Create && !c.Plan.Class.AllowsRolling() {
 			found, err := c.dataElsewhere(ctx, t)
 			if err != nil {
 				return nil, err
@@ -112,7 +112,7 @@ func (c PlannedChange) poolProblems() []inventory.Problem {
 			all = append(all, inventory.Problem{Err: fmt.Errorf("volume %q has no pool: set pool, or use a profile with a root disk", v.Want.Name)})
 		case n < 0:
 			all = append(all, inventory.Problem{Missing: true, Err: fmt.Errorf("volume %q: storage pool %q does not exist", v.Want.Name, v.Pool)})
-		case c.Site.Pools[n].Reach == fleet.Local && !v.Want.Local && !pinned && !c.Plan.Class.Rolls():
+		case c.Site.Pools[n].Reach == fleet.Local && !v.Want.Local && !pinned && !c.Plan.Class.AllowsRolling():
 			all = append(all, inventory.Problem{Err: fmt.Errorf("volume %q: replicas may move between nodes, but a volume in pool %q (%s) "+
 				"is available only on the node that stores it. Choose a pool that every node can use, %s, or set local = true and local_reason",
 				v.Want.Name, v.Pool, c.Site.Pools[n].Driver, pin)})
@@ -153,7 +153,7 @@ func (c PlannedChange) dataProblems(t plan.Task) []inventory.Problem {
 			all = append(all, inventory.Problem{Err: fmt.Errorf("%w: the data of volume %q of replica %q can't be moved out of pool %q: set pool = %q", inventory.ErrRefused, v.Name, t.Replica.Key, now, now)})
 		}
 	}
-	if t.Action != plan.Replace || c.Plan.Class.Rolls() || c.Want.Allows(c.Seen, t.Replica.Node, t.Current.Node) {
+	if t.Action != plan.Replace || c.Plan.Class.AllowsRolling() || c.Want.Allows(c.Seen, t.Replica.Node, t.Current.Node) {
 		return all
 	}
 	where := fmt.Sprintf("cluster group %q does not have that node", c.Want.Group)
@@ -235,7 +235,7 @@ func (c PlannedChange) moveNotices(ctx context.Context, t plan.Task) []inventory
 // removalNotices returns a notice for each removed replica whose volumes are kept. Clusters such as etcd get no notices: a removed member's
 // volumes are deleted, because the other members have the data. A stack names the volumes that it leaves itself.
 func (c PlannedChange) removalNotices() []inventory.Problem {
-	if c.Plan.Class.Rolls() || c.Want.App.IsService() {
+	if c.Plan.Class.AllowsRolling() || c.Want.App.IsService() {
 		return nil
 	}
 	var all []inventory.Problem

@@ -112,7 +112,7 @@ func (s *server) checkFree(ctx context.Context, backend Backend, p app.Published
 	}
 	// A NAT device would silently take the port from the server's SSH daemon, unless the apply can first test that the port is free.
 	const sshPort = 22
-	if p.Wildcard() && p.Has("tcp", sshPort) && !canProbe(p, backend.VM) {
+	if p.IsWildcard() && p.Has("tcp", sshPort) && !canProbe(p, backend.VM) {
 		return refuse("it would take over SSH on all addresses, and the provider can't check whether the server uses that port. " +
 			"Choose another, or name one address")
 	}
@@ -120,7 +120,7 @@ func (s *server) checkFree(ctx context.Context, backend Backend, p app.Published
 	if info.Environment.ServerClustered && backend.Node == "" {
 		return nil // the apply checks again when the node is known
 	}
-	if !p.Wildcard() && !p.Address.IsLoopback() {
+	if !p.IsWildcard() && !p.Address.IsLoopback() {
 		// If Incus hides the host's interfaces from this client, a wrong address is detected only during the apply.
 		if local, known, err := s.hasAddress(ctx, backend.Node, p.Address); err != nil || (known && !local) {
 			return cmp.Or(err, refuse("%s is not an address of %s. Choose one of its addresses, or leave the address out",

@@ -138,7 +138,7 @@ func probesOf(bindings, relays []app.Published, hostAddresses []incus.HostAddres
 
 	for _, b := range bindings {
 		for port := b.Listen; port < b.Listen+b.Count; port++ {
-			onAllAddresses := slices.ContainsFunc(bindings, func(other app.Published) bool { return other.Wildcard() && other.Has(b.Protocol, port) })
+			onAllAddresses := slices.ContainsFunc(bindings, func(other app.Published) bool { return other.IsWildcard() && other.Has(b.Protocol, port) })
 			if !onAllAddresses {
 				addProbe(b.Protocol, b.Address, port)
 			} else if !addProbe(b.Protocol, netip.IPv4Unspecified(), port) {

@@ -127,7 +127,7 @@ func (s *server) natAddresses(ctx context.Context, backend Backend, p app.Publis
 	if err := s.checkNAT(ctx, info, backend.Devices, wildcard); err != nil {
 		return nil, err
 	}
-	if !p.Wildcard() {
+	if !p.IsWildcard() {
 		return []netip.Addr{p.Address}, nil
 	}
 

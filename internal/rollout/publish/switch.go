@@ -187,7 +187,7 @@ func (p *Publisher) checkPortsFree(ctx context.Context, n nodeInstances, i *inve
 	reserved := p.reservedPorts[i.Node]
 	unchecked := slices.DeleteFunc(slices.Clone(bindings), func(b app.Published) bool {
 		return slices.ContainsFunc(reserved, func(o app.Published) bool {
-			coversAddress := o.Overlaps(b) && (o.Wildcard() || !b.Wildcard())
+			coversAddress := o.Overlaps(b) && (o.IsWildcard() || !b.IsWildcard())
 			lastPort := b.Listen + b.Count - 1
 			return coversAddress && o.Listen <= b.Listen && o.Has(b.Protocol, lastPort)
 		})

@@ -87,7 +87,7 @@ func (p *Publisher) verifyPort(ctx context.Context, i *inventory.Instance, port 
 	if !address.IsValid() || i.IPv4 == "" || port.Protocol != "tcp" || !port.Address.Is4() {
 		return ""
 	}
-	if !port.Wildcard() {
+	if !port.IsWildcard() {
 		address = port.Address
 	}
 
@@ -102,7 +102,7 @@ func (p *Publisher) verifyPort(ctx context.Context, i *inventory.Instance, port 
 			return fmt.Sprintf("%s listens on port %d, but port %d of the server doesn't lead there. Most likely the server's firewall doesn't forward "+
 				"packets for the bridge %s, as when Docker or ufw is installed. The instance keeps running. Add the rule from "+
 				`"A firewall on the server" (%s); it needs no further apply.`,
-				i.Name, port.Target, port.Listen, bridge, app.Manual+"guides/networking.md#a-firewall-on-the-server")
+				i.Name, port.Target, port.Listen, bridge, app.ManualURL+"guides/networking.md#a-firewall-on-the-server")
 		}
 		if clock.Sleep(ctx, time.Second/2) != nil {
 			return ""

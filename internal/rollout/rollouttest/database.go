@@ -335,7 +335,7 @@ func (d *Database) Check() {
 		if got, want := d.readData(i), (volumeData{d.major, d.rows}); got != want {
 			d.sim.Violated("%s has the data %+v, want %+v", i.Name, got, want)
 		}
-		for _, key := range []string{app.KeyUpgrade, app.KeyStopping, app.KeyHeld} {
+		for _, key := range []string{app.KeyUpgrade, app.KeyStopping, app.KeySuspension} {
 			if i.Config[key] != "" {
 				d.sim.Violated("%s still has the tag %s = %s", i.Name, key, i.Config[key])
 			}

@@ -58,7 +58,7 @@ func (c Target) Put(raw *incus.Instance) incus.InstancePut {
 		put.Config[renderer.RawLXCKey] = renderer.WithConfiguredLXC(raw.Config[renderer.RawLXCKey], given)
 	}
 	maps.Copy(put.Config, spec.InPlace.Config)
-	delete(put.Config, app.KeyHeld) // the instance is no longer suspended
+	delete(put.Config, app.KeySuspension) // the instance is no longer suspended
 	put.Config[app.KeySpec], put.Config[app.KeyInPlace] = c.Want.Cold, c.Want.InPlace
 	versionIsFromImage := raw.Config[app.KeyOwnVersion] != "" // no argument may change such a version
 	if c.Version != "" && !versionIsFromImage {
@@ -80,7 +80,7 @@ func (c Target) Put(raw *incus.Instance) incus.InstancePut {
 	devices := Devices(c.Planned.Spec, c.Volumes)
 	container.KeepWithoutIPv6(raw, put.Config, devices)
 	for name, device := range devices {
-		devices[name] = app.AdaptedLike(raw.Devices[name], device) // keep what the provider has changed in the existing device, such as mapped owners
+		devices[name] = app.AdaptDeviceLike(raw.Devices[name], device) // keep what the provider has changed in the existing device, such as mapped owners
 	}
 	maps.Copy(put.Devices, devices)
 	return put

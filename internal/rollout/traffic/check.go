@@ -147,7 +147,7 @@ func checkBridge(ctx context.Context, networks Networks, name, address string, c
 	if ip.Is4() && network.Config["ipv4.nat"] == "true" {
 		instead := "remove vrrp, since endpoint works without it on a managed bridge"
 		if cluster {
-			instead = "add a device on your LAN to devices, and name it in vrrp.interface. See " + app.Manual + "guides/clusters.md#vrrp"
+			instead = "add a device on your LAN to devices, and name it in vrrp.interface. See " + app.ManualURL + "guides/clusters.md#vrrp"
 		}
 		return []inventory.Problem{{Err: fmt.Errorf("%w: vrrp doesn't work on network %q, which uses NAT: %s", inventory.ErrRefused, name, instead)}}, nil
 	}

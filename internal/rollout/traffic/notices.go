@@ -25,7 +25,7 @@ func (u *Upstreams) DowntimeWarnings(ctx context.Context, a renderer.App, projec
 	}
 	return []inventory.Problem{{
 		WarningTitle: "Other Apps are affected",
-		Kind:         app.Routine,
+		Kind:         app.RoutineNotice,
 		Err:          fmt.Errorf("this update causes downtime. The following Apps depend on this App and will lose their connections: %s", inventory.Joined(users)),
 	}}, nil
 }

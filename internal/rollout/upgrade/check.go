@@ -57,7 +57,7 @@ func checkWriter(ctx context.Context, m *members.Cluster) (renderer.Writer, erro
 		return writer, fmt.Errorf("the primary is instance %s, which another user or process created during this run", writer.Instance)
 	}
 	for _, v := range m.Want.App.Volumes {
-		if app.AsWritten(old.OwnDevices[v.Name])["path"] != v.Path {
+		if app.DeviceAsWritten(old.OwnDevices[v.Name])["path"] != v.Path {
 			return writer, fmt.Errorf("volume %q is new or has a new path. First apply that change with the previous image and version", v.Name)
 		}
 	}

@@ -89,7 +89,7 @@ func (u *Upgrade) rehearse(ctx context.Context) error {
 	took := a.Clock.Now().Sub(u.cloneStartedAt)
 	least := took + a.Want.Rollout.MinHealthyTime
 	expected := (least + min(took, time.Minute)).Round(time.Second)
-	a.Log(ctx, "the rehearsal succeeded; expect a downtime of about "+retry.Seconds(least)+" to "+retry.Text(expected), app.IsStep())
+	a.Log(ctx, "the rehearsal succeeded; expect a downtime of about "+retry.Seconds(least)+" to "+retry.Text(expected), app.StepLogFields())
 	if end, ok := ctx.Deadline(); ok && time.Until(end) < 2*expected {
 		return fmt.Errorf("the upgrade takes about %s, so the apply could time out during the downtime. Increase timeouts.update", retry.Text(expected))
 	}

@@ -31,7 +31,7 @@ func (a *App) Resolve(ctx context.Context) error {
 	for _, i := range old {
 		if ranSinceSuspension := i.Running() || i.WasSuspended(); ranSinceSuspension {
 			return fmt.Errorf("the old instance %s was started after its data was copied for the upgrade, so it may have changes that %s lacks. "+
-				"Save these changes, stop the instance, and run `incus config unset %s %s`", i.Name, promotedWriter.Name, i.Name, app.KeyHeld)
+				"Save these changes, stop the instance, and run `incus config unset %s %s`", i.Name, promotedWriter.Name, i.Name, app.KeySuspension)
 		}
 	}
 
@@ -81,7 +81,7 @@ func (a *App) Finish(ctx context.Context, check func(ctx context.Context, key, i
 	const title = "Work left after the upgrade"
 	key := promotedWriter.Tags.Replica
 	name := a.Plan.Instances()[key] // this apply may have replaced the instance
-	a.Log(ctx, "finish the upgrade of "+name, app.IsStep())
+	a.Log(ctx, "finish the upgrade of "+name, app.StepLogFields())
 	if err := check(ctx, key, name); err != nil { // skipped before the promotion, because the instance was rejecting clients
 		a.Warn(title, "%s runs the new version, but its health check fails: %s.", name, err)
 	}

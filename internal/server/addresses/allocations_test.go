@@ -116,7 +116,7 @@ func TestWhichAddressesInstancesHave(t *testing.T) {
 	ofApp.Config = map[string]string{app.KeyApp: "web"}
 	var suspended incus.Instance
 	suspended.Config = map[string]string{
-		app.KeyFormat: app.FormatTag, app.KeyApp: "db", app.KeyHeld: `{"devices": {"eth0": {"network": "site", "ipv4.address": "10.0.0.10"}}}`,
+		app.KeyFormat: app.FormatTag, app.KeyApp: "db", app.KeySuspension: `{"devices": {"eth0": {"network": "site", "ipv4.address": "10.0.0.10"}}}`,
 	}
 	offline := incus.Instance{Name: "far", Status: incus.StatusError, Location: "m3"}
 

@@ -129,7 +129,7 @@ func (a Agent) Tidy(ctx context.Context) error {
 
 	// Detach all clones and folders in one request.
 	err := a.editDevices(ctx, func(devices map[string]map[string]string) {
-		maps.DeleteFunc(devices, func(_ string, device map[string]string) bool { return app.Within(device["path"], SourceFolder) })
+		maps.DeleteFunc(devices, func(_ string, device map[string]string) bool { return app.PathIsWithin(device["path"], SourceFolder) })
 	})
 	if err != nil {
 		return err
@@ -166,7 +166,7 @@ const DamageStatus = 3
 // Run runs Program with the given arguments in the agent's container, logs its progress, and returns the rest of its standard output. The output is
 // also returned together with a DamageError.
 func (a Agent) Run(ctx context.Context, arguments ...string) ([]byte, error) {
-	output := &progressFilter{report: func(text string) { a.Points.Instances.Log(ctx, text, app.IsProgress()) }}
+	output := &progressFilter{report: func(text string) { a.Points.Instances.Log(ctx, text, app.ProgressLogFields()) }}
 	result, err := a.Points.Instances.Exec(ctx, a.Name, incus.ExecPost{
 		Command: append([]string{Program}, arguments...), Environment: map[string]string{ProgressVariable: "true"}, Cwd: "/", Output: output,
 	})

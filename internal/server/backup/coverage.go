@@ -99,7 +99,7 @@ type coverage struct {
 
 // ownerOf returns the name under which an instance is backed up.
 func ownerOf(raw incus.Instance) string {
-	return cmp.Or(app.OwnerOf(raw.Config), raw.Config[app.KeyApp])
+	return cmp.Or(app.StackOf(raw.Config), raw.Config[app.KeyApp])
 }
 
 // isBackedUpHere reports whether an instance is configured to be backed up by this homelabops_backup.
@@ -113,7 +113,7 @@ func (c coverage) deviceItems(raw incus.Instance, device map[string]string) (all
 		name, _, _ := strings.Cut(device["source"], "/") // the source may be "<volume>/<path>"
 		return []Item{c.volumeItem(raw, device["pool"], name)}
 	}
-	source, isData := app.ServerData(device) // false for system paths, and for devices that mount no folder of the server
+	source, isData := app.ServerDataPath(device) // false for system paths, and for devices that mount no folder of the server
 	folders := app.BackupOf(raw.Config).Folders
 	if !isData && !slices.Contains(folders, device["source"]) {
 		return nil
@@ -124,7 +124,7 @@ func (c coverage) deviceItems(raw incus.Instance, device map[string]string) (all
 // folderItems returns an item for a mounted folder or share, and an item for each of its subfolders that backup.folders lists.
 func (c coverage) folderItems(raw incus.Instance, source string) (all []Item) {
 	for _, folder := range app.BackupOf(raw.Config).Folders {
-		if folder != path.Clean(source) && app.Within(folder, source) {
+		if folder != path.Clean(source) && app.PathIsWithin(folder, source) {
 			all = append(all, c.folderItem(raw, folder))
 		}
 	}
@@ -139,14 +139,14 @@ func (c coverage) folderItem(raw incus.Instance, source string) Item {
 	source = path.Clean(source)
 	// A stack can keep its volumes in shared storage, as subfolders of tag.Shared. backup.exclude refers to such a volume by the subfolder's name.
 	if config.IsShared(source) {
-		source = strings.TrimPrefix(source, config.Shared+"/")
+		source = strings.TrimPrefix(source, config.SharedFolder+"/")
 	}
 	switch {
 	case !c.isBackedUpHere(raw):
 		item.Reason = notIncludedReason(config)
 	case folder == "":
 		item.Reason = "it is not in backup.folders"
-	case slices.ContainsFunc(config.Exclude, func(entry string) bool { return app.Within(source, strings.TrimSuffix(entry, "/**")) }):
+	case slices.ContainsFunc(config.Exclude, func(entry string) bool { return app.PathIsWithin(source, strings.TrimSuffix(entry, "/**")) }):
 		item.Reason = "it is in backup.exclude"
 	default:
 		item.Excluded = config.ExcludedIn(source)
@@ -175,7 +175,7 @@ func (c coverage) volumeItem(raw incus.Instance, pool, name string) Item {
 
 	// The volume may also be backed up as part of a dependent App whose restore points include this owner's data.
 	dependents := c.project.Where(func(user incus.Instance) bool {
-		return c.isBackedUpHere(user) && slices.Contains(app.Restores(user.Config), item.Owner)
+		return c.isBackedUpHere(user) && slices.Contains(app.RestoreUpstreams(user.Config), item.Owner)
 	})
 	switch key := identity.Config[app.KeyVolume]; {
 	case c.isBackedUpHere(raw) && config.Excludes(key):

@@ -109,7 +109,7 @@ func (a Agent) MountRepository(ctx context.Context) error {
 func (a Agent) UnmountFolders(ctx context.Context, below string) error {
 	return a.editDevices(ctx, func(devices map[string]map[string]string) {
 		maps.DeleteFunc(devices, func(_ string, device map[string]string) bool {
-			return app.IsHostPath(device) && app.Within(device["path"], below)
+			return app.IsHostPath(device) && app.PathIsWithin(device["path"], below)
 		})
 	})
 }

@@ -94,7 +94,7 @@ func Describe(owner string, l restore.Live, now time.Time) Manifest {
 	hasVM := false
 	for _, raw := range l.Instances {
 		for key, name := range app.Uses(raw.Config) {
-			if slices.Contains(app.Restores(raw.Config), name) { // the upstream has restore = true
+			if slices.Contains(app.RestoreUpstreams(raw.Config), name) { // the upstream has restore = true
 				upstreamKeys[name] = key
 			}
 		}

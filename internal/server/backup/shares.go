@@ -47,7 +47,7 @@ func (s Sources) shareOf(folder string) (launcher.Share, bool) {
 	}
 
 	for _, share := range s.Shares {
-		if app.Within(folder, share.String()) {
+		if app.PathIsWithin(folder, share.String()) {
 			below := strings.TrimPrefix(folder, path.Clean(share.String()))
 			share.Device = strings.TrimSuffix(share.Device, "/") + cmp.Or(below, "/")
 			return share, true

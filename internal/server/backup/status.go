@@ -79,7 +79,7 @@ func (a Agent) FailedCheck() error {
 	}
 	return fmt.Errorf("the check of the repository at %s has failed. No backup is deleted until a check passes.\n\n%s\n\n"+
 		"To repair it, see %sguides/backup.md#repair-the-repository. Then run `incus exec --project %s %s -- backup check`",
-		When(s.Began), s.Error, app.Manual, a.Settings.Project, a.Name)
+		When(s.Began), s.Error, app.ManualURL, a.Settings.Project, a.Name)
 }
 
 // maxFailed limits the length of Status.Failed. The snapshots whose IDs are dropped from the list stay in the repository.

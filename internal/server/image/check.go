@@ -49,8 +49,8 @@ func (s *lookup) checkInRegistry(ctx context.Context) []inventory.Problem {
 	if s.Follows || s.parsedName.Digest != "" || hasVersionTag {
 		return nil
 	}
-	// The user may intend this, so plans stop showing the warning after an apply (app.Once).
-	return []inventory.Problem{{WarningTitle: "Image without a version", Kind: app.Once, OfImage: true, Err: fmt.Errorf("image %q has no "+
+	// The user may intend this, so plans stop showing the warning after an apply (app.ShownOnce).
+	return []inventory.Problem{{WarningTitle: "Image without a version", Kind: app.ShownOnce, OfImage: true, Err: fmt.Errorf("image %q has no "+
 		"version tag. New releases are not deployed until you change `image`. Use a tag with a version, or set `follow_tag`", s.App.Image)}}
 }
 

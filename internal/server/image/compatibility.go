@@ -46,6 +46,6 @@ func (s *lookup) securityFixWarning() []inventory.Problem {
 	}
 	err := fmt.Errorf("%s, so it seems to lack the fix of GHSA-hw96-p258-g4jg. Without that, a container image can run code as root of the server. "+
 		"Unless the changelog of your package names the fix, install a build that has it, and until then use only images that you trust. "+
-		"See %sguides/install.md#security-fixes", s.server.WhyTrustsImages(), app.Manual)
-	return []inventory.Problem{{WarningTitle: "Incus lacks a security fix", Kind: app.Once, Err: err}}
+		"See %sguides/install.md#security-fixes", s.server.WhyTrustsImages(), app.ManualURL)
+	return []inventory.Problem{{WarningTitle: "Incus lacks a security fix", Kind: app.ShownOnce, Err: err}}
 }

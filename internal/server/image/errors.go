@@ -62,7 +62,7 @@ func (s *lookup) downloadAdvice(err error) string {
 		return LimitAdvice
 	case errors.Is(err, incus.ErrImageAccess) && s.remote.ServerLogsIn: // the provider sends no login, so the server uses its own
 		return fmt.Sprintf("%s denies access to the Incus server. Remove send_login = false from %q in `image_remotes`, or log in on each node: %s",
-			server, remote, app.Manual+"guides/images.md#log-in-on-the-server")
+			server, remote, app.ManualURL+"guides/images.md#log-in-on-the-server")
 	case errors.Is(err, incus.ErrImageBusy): // a temporary failure, which has already been retried
 		return fmt.Sprintf("The download from %s has failed several times. Apply again later.", server)
 	case errors.Is(err, incus.ErrImageAccess):
@@ -73,7 +73,7 @@ func (s *lookup) downloadAdvice(err error) string {
 		}
 		return advice + s.remoteHint()
 	case errors.Is(err, incus.ErrImagePlainHTTP):
-		return fmt.Sprintf("The Incus server doesn't know that %s has no certificate. See %s", server, app.Manual+"guides/own-images.md#allow-plain-http")
+		return fmt.Sprintf("The Incus server doesn't know that %s has no certificate. See %s", server, app.ManualURL+"guides/own-images.md#allow-plain-http")
 	case errors.Is(err, incus.ErrImageServer):
 		return fmt.Sprintf("The Incus server can't connect to %s. Check the network, DNS and proxy settings of the Incus server. "+
 			"If %q is in `image_remotes`, check its address too.", server, remote)

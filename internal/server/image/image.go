@@ -167,7 +167,7 @@ func (s *lookup) find(ctx context.Context) (*incus.Image, error) {
 	}
 
 	s.Log(ctx, "get image "+s.App.Image, app.Step("pull "+s.App.Image))
-	logProgress := func(text string) { s.Log(ctx, "pull "+s.App.Image+": "+text, app.IsProgress()) }
+	logProgress := func(text string) { s.Log(ctx, "pull "+s.App.Image+": "+text, app.ProgressLogFields()) }
 	fingerprint, err := s.useKeptOrDownload(incus.WithProgress(ctx, logProgress))
 	if err != nil {
 		return nil, s.downloadError(err)

@@ -29,14 +29,14 @@ func (c *Client) Migrate(ctx context.Context, seen inventory.App) error {
 	return nil
 }
 
-// migrateTags rewrites the configuration of one instance. app.Current converts the tags.
+// migrateTags rewrites the configuration of one instance. app.InCurrentFormat converts the tags.
 func (c *Client) migrateTags(ctx context.Context, i *inventory.Instance) error {
 	raw, etag, err := c.Incus.GetInstance(ctx, i.Name)
 	if err != nil {
 		return err
 	}
 	put := raw.Put()
-	put.Config = maps.Clone(app.Current(raw.Config))
+	put.Config = maps.Clone(app.InCurrentFormat(raw.Config))
 	put.Config[app.KeySpec], put.Config[app.KeyInPlace] = i.Tags.Spec, i.Tags.InPlace // the hashes as updated by plan.Recognize
 	// The binding holds the settings with which the App's files are rendered again when an App that it depends on changes.
 	if binding := i.Config[app.KeyBinding]; binding != "" {

@@ -73,7 +73,7 @@ func (c *Client) ExcuseMissingPaths(ctx context.Context, node string, i *invento
 	// check them as the user configured them.
 	for name, device := range unchecked {
 		if device[launcher.AwaitedKey] != "" {
-			unchecked[name] = app.AsWritten(device)
+			unchecked[name] = app.DeviceAsWritten(device)
 		}
 	}
 	maps.DeleteFunc(unchecked, func(name string, d map[string]string) bool {

@@ -40,7 +40,7 @@ func (c *Client) FollowLinks(ctx context.Context, name string, disks map[string]
 		put := raw.Put()
 		put.Devices = maps.Clone(put.Devices)
 		for disk, target := range targets {
-			put.Devices[disk] = app.Adapted(put.Devices[disk], map[string]string{"path": target})
+			put.Devices[disk] = app.AdaptDevice(put.Devices[disk], map[string]string{"path": target})
 		}
 		return put
 	})

@@ -45,7 +45,7 @@ func (c *Client) NestDisks(ctx context.Context, name string) error {
 		put.Devices = maps.Clone(put.Devices)
 		for _, disk := range staged {
 			at := launcher.NestedPath(path.Join("/", raw.Devices[disk]["path"]))
-			put.Devices[disk] = app.Adapted(raw.Devices[disk], map[string]string{"path": at})
+			put.Devices[disk] = app.AdaptDevice(raw.Devices[disk], map[string]string{"path": at})
 		}
 		return len(staged) > 0, err
 	})
@@ -74,7 +74,7 @@ func (c *Client) disksToStage(ctx context.Context, raw *incus.Instance) (names [
 
 	settings, _ := launcher.Parse(raw.Config[launcher.Key])
 	return slices.DeleteFunc(names, func(name string) bool {
-		disk := app.AsWritten(raw.Devices[name])
+		disk := app.DeviceAsWritten(raw.Devices[name])
 		// Neither the placeholder on which a network share is mounted later, nor an overlay of the files at its path, can be staged.
 		awaitsShare := slices.ContainsFunc(settings.Shares, func(share launcher.Share) bool { return share.Path == disk["path"] })
 		return awaitsShare || disk["source"] == "tmpfs-overlay:"

@@ -52,7 +52,7 @@ func (c *Client) Start(ctx context.Context, name string) error {
 		c.noteStart(ctx, name)
 	}
 	err = c.runHooks(ctx, raw, launcher.PostStart)
-	if err != nil && raw.Config[app.KeyEnds] == "" && c.soon(ctx, func() bool { return c.isStopped(ctx, name) }) {
+	if err != nil && raw.Config[app.KeyExitPolicy] == "" && c.soon(ctx, func() bool { return c.isStopped(ctx, name) }) {
 		return nil // the program has exited, which its health gate finds
 	}
 	return err

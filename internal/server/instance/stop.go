@@ -191,10 +191,10 @@ func (c *Client) awaitRestart(ctx context.Context, name string) {
 }
 
 // ResumeRestarts turns automatic restarts back on after inventory.PauseRestarts, and starts the instance if it crashed while they were off. It does
-// not start an instance whose program is allowed to exit (app.KeyEnds).
+// not start an instance whose program is allowed to exit (app.KeyExitPolicy).
 func (c *Client) ResumeRestarts(ctx context.Context, name string) error {
 	raw, err := c.resumeRestarts(ctx, name)
-	if err != nil || raw.Status != incus.StatusStopped || raw.Config[app.KeyEnds] != "" {
+	if err != nil || raw.Status != incus.StatusStopped || raw.Config[app.KeyExitPolicy] != "" {
 		return err
 	}
 	return c.start(ctx, name)
@@ -222,7 +222,7 @@ func (c *Client) isStopped(ctx context.Context, name string) bool {
 // crash can take longer than awaitRestart waits.
 func (c *Client) stopLateRestart(ctx context.Context, name string) bool {
 	raw, _, err := c.Incus.GetInstance(ctx, name)
-	if err != nil || !raw.Running() || raw.Config[app.KeyPaused] == "" { // Stop sets that tag, and a deliberate Start removes it
+	if err != nil || !raw.Running() || raw.Config[app.KeyRestartsOff] == "" { // Stop sets that tag, and a deliberate Start removes it
 		return false
 	}
 	c.Log(ctx, name+" has started by itself after its stop; stop it again", nil)

@@ -54,7 +54,7 @@ func suspend(raw *incus.Instance, put *incus.InstancePut, noStart bool, volumes 
 	if !volumes.KeepsMAC {
 		put.Config = withNewHardwareAddresses(put.Config)
 	}
-	put.Config[app.KeyHeld] = string(text)
+	put.Config[app.KeySuspension] = string(text)
 	if noStart {
 		put.Config[inventory.NoStartKey] = "true"
 	}
@@ -103,7 +103,7 @@ func (c *Client) EndSuspension(ctx context.Context, name string) error {
 	}
 	put := raw.Put()
 	put.Config = maps.Clone(inventory.Given(raw))
-	delete(put.Config, app.KeyHeld)
+	delete(put.Config, app.KeySuspension)
 	put.Devices = s.Devices
 	return c.Update(ctx, name, put, etag)
 }
@@ -166,5 +166,5 @@ func (c *Client) MarkRestored(ctx context.Context, i *inventory.Instance) error 
 	if err != nil {
 		return err
 	}
-	return c.Tag(ctx, i.Name, raw.Description, map[string]string{app.KeyHeld: string(text)})
+	return c.Tag(ctx, i.Name, raw.Description, map[string]string{app.KeySuspension: string(text)})
 }

@@ -60,11 +60,11 @@ func FixedAddress(devices map[string]map[string]string) netip.Addr {
 	return address
 }
 
-// WithAddress returns a copy of devices in which eth0 has a fixed address. app.Adapted marks the address as added by the provider, so that it
-// doesn't count as drift from the configuration. app.AsWritten undoes such additions.
+// WithAddress returns a copy of devices in which eth0 has a fixed address. app.AdaptDevice marks the address as added by the provider, so that it
+// doesn't count as drift from the configuration. app.DeviceAsWritten undoes such additions.
 func WithAddress(devices map[string]map[string]string, address netip.Addr) map[string]map[string]string {
 	devices = maps.Clone(devices)
-	devices["eth0"] = app.Adapted(app.AsWritten(devices["eth0"]), map[string]string{"ipv4.address": address.String()})
+	devices["eth0"] = app.AdaptDevice(app.DeviceAsWritten(devices["eth0"]), map[string]string{"ipv4.address": address.String()})
 	return devices
 }
 
@@ -74,7 +74,7 @@ func (i *Instance) MissedAddress() netip.Addr {
 	given, have := FixedAddress(i.Devices), i.NICs["eth0"].Addresses
 	hasAny := slices.ContainsFunc(have, func(a incus.InstanceStateAddress) bool { return a.Family == "inet" })
 	hasGiven := slices.ContainsFunc(have, func(a incus.InstanceStateAddress) bool { return a.Address == given.String() })
-	isUserDefined := app.AsWritten(i.Devices["eth0"])["ipv4.address"] != ""
+	isUserDefined := app.DeviceAsWritten(i.Devices["eth0"])["ipv4.address"] != ""
 	if !hasAny || hasGiven || isUserDefined {
 		return netip.Addr{}
 	}

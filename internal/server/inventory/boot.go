@@ -21,12 +21,12 @@ const (
 	ShutdownTimeoutKey = "boot.host_shutdown_timeout" // seconds for a clean stop
 )
 
-// unset is saved in app.KeyPaused or app.KeyHalted if the overridden key had no value on the instance itself.
+// unset is saved in app.KeyRestartsOff or app.KeyHalted if the overridden key had no value on the instance itself.
 const unset = "unset"
 
 // PauseRestarts returns the config changes that turn off an instance's automatic restarts and save the previous setting.
 func PauseRestarts(config map[string]string) map[string]string {
-	return map[string]string{renderer.RestartKey: "false", app.KeyPaused: cmp.Or(config[renderer.RestartKey], unset)}
+	return map[string]string{renderer.RestartKey: "false", app.KeyRestartsOff: cmp.Or(config[renderer.RestartKey], unset)}
 }
 
 // Halt returns the config changes that keep an instance from starting when the server boots, and save the previous setting. config must come from
@@ -37,7 +37,7 @@ func Halt(config map[string]string) map[string]string {
 
 // ResumeRestarts returns the config changes that undo PauseRestarts and Halt, or nil if there is nothing to undo. An empty value removes its key.
 func ResumeRestarts(config map[string]string) (keys map[string]string) {
-	for tag, key := range map[string]string{app.KeyPaused: renderer.RestartKey, app.KeyHalted: BootKey} {
+	for tag, key := range map[string]string{app.KeyRestartsOff: renderer.RestartKey, app.KeyHalted: BootKey} {
 		if config[tag] == "" {
 			continue
 		}

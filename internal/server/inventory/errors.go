@@ -75,7 +75,7 @@ func Errors(all []Problem) (err error) {
 
 // Warning returns a notice as an apply shows it.
 func (p Problem) Warning() app.Warning {
-	return app.Warning{Title: p.WarningTitle, Text: p.Err.Error() + ".", OfImage: p.OfImage}
+	return app.Warning{Title: p.WarningTitle, Text: p.Err.Error() + ".", IsAboutImage: p.OfImage}
 }
 
 // As returns the notice with a kind.

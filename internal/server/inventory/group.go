@@ -84,9 +84,9 @@ func (a App) WithoutCommit(r *Replica) *Replica {
 }
 
 // Returning returns the members of the new cluster while a clustered App is going back to a restore point. Such a restore forms a new cluster
-// beside the old one, and its members have the tag app.KeyReturn until it is finished.
+// beside the old one, and its members have the tag app.KeyPendingReturn until it is finished.
 func (a App) Returning() []*Instance {
-	return slices.DeleteFunc(a.Instances(), func(i *Instance) bool { return i.Config[app.KeyReturn] == "" })
+	return slices.DeleteFunc(a.Instances(), func(i *Instance) bool { return i.Config[app.KeyPendingReturn] == "" })
 }
 
 // retireOldCluster treats all members of the old cluster as retired (replaced, and to be deleted) once going back to a restore point is committed.

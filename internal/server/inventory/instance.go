@@ -124,9 +124,9 @@ func newInstance(raw *incus.Instance, tags app.Tags, server *incus.Server) *Inst
 	}
 	metrics := raw.ExpandedConfig["security.agent.metrics"]
 	i.Agent = (raw.State != nil && raw.State.Processes > 0) || (metrics != "" && !app.IsTrue(metrics)) // without the agent, Incus reports -1 processes
-	i.RestartsPaused = raw.Config[app.KeyPaused] != ""
+	i.RestartsPaused = raw.Config[app.KeyRestartsOff] != ""
 	i.Halted = raw.Config[app.KeyHalted] != ""
-	i.Avoids = strings.FieldsFunc(raw.Config[app.KeyAvoids], func(r rune) bool { return r == ',' })
+	i.Avoids = strings.FieldsFunc(raw.Config[app.KeyAvoidedNodes], func(r rune) bool { return r == ',' })
 	settings, _ := launcher.Parse(raw.Config[launcher.Key])
 	i.Watched = settings.Watched
 	if raw.Config[app.KeyStack] != "" && server.Environment.ServerClustered {

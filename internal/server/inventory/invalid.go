@@ -38,8 +38,8 @@ func invalidTags(raw *incus.Instance) []app.InvalidTag {
 		return nil // imported, and not tagged yet
 	}
 	all := app.InvalidTags(raw.Config)
-	if _, _, err := SuspensionOf(raw); err != nil { // parses app.KeyHeld, in which an update saves the settings of the old instance
-		all = append(all, app.InvalidTag{Key: app.KeyHeld, Value: raw.Config[app.KeyHeld]})
+	if _, _, err := SuspensionOf(raw); err != nil { // parses app.KeySuspension, in which an update saves the settings of the old instance
+		all = append(all, app.InvalidTag{Key: app.KeySuspension, Value: raw.Config[app.KeySuspension]})
 	}
 	return all
 }

@@ -79,7 +79,7 @@ func (p Project) OfApp(names ...string) []incus.Instance {
 
 // OfOwner returns the instances of the stack named owner. It returns none if owner is empty.
 func (p Project) OfOwner(owner string) []incus.Instance {
-	return p.Where(func(raw incus.Instance) bool { return owner != "" && app.OwnerOf(raw.Config) == owner })
+	return p.Where(func(raw incus.Instance) bool { return owner != "" && app.StackOf(raw.Config) == owner })
 }
 
 // OfGroup returns the instances that share their restore points. name is the name of either a stack or an App, in which case the result
@@ -87,7 +87,7 @@ func (p Project) OfOwner(owner string) []incus.Instance {
 func (p Project) OfGroup(name string) []incus.Instance {
 	apps := []string{name}
 	for _, raw := range p.OfApp(name) {
-		apps = append(apps, app.Restores(raw.Config)...)
+		apps = append(apps, app.RestoreUpstreams(raw.Config)...)
 	}
 	return append(p.OfOwner(name), p.OfApp(apps...)...)
 }
@@ -99,13 +99,13 @@ func (p Project) Down(instances []incus.Instance, since time.Time) (names []stri
 	for _, member := range instances {
 		serves := func(current incus.Instance) bool {
 			isSame := current.Config[app.KeyApp] == member.Config[app.KeyApp] && current.Config[app.KeyReplica] == member.Config[app.KeyReplica]
-			// app.KeyPaused is set while an instance is being stopped, or until its rollout is committed.
-			isCommitted := current.Config[app.KeyPhase] == string(app.Active) && current.Config[app.KeyPaused] == ""
+			// app.KeyRestartsOff is set while an instance is being stopped, or until its rollout is committed.
+			isCommitted := current.Config[app.KeyPhase] == string(app.Active) && current.Config[app.KeyRestartsOff] == ""
 			return isSame && isCommitted && current.Running() && !current.LastUsedAt.After(since)
 		}
-		mustKeepRunning := member.Config[app.KeyApp] != "" && member.Config[app.KeyEnds] != app.MustEnd
+		mustKeepRunning := member.Config[app.KeyApp] != "" && member.Config[app.KeyExitPolicy] != app.MustEnd
 		if mustKeepRunning && !slices.ContainsFunc(p.Instances, serves) {
-			names = append(names, cmp.Or(app.OwnerOf(member.Config), member.Config[app.KeyApp]))
+			names = append(names, cmp.Or(app.StackOf(member.Config), member.Config[app.KeyApp]))
 		}
 	}
 	return slices.Compact(slices.Sorted(slices.Values(names)))

@@ -33,7 +33,7 @@ func FuzzSuspension(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		raw := &incus.Instance{Name: "web-g0", Config: map[string]string{app.KeyHeld: text}}
+		raw := &incus.Instance{Name: "web-g0", Config: map[string]string{app.KeySuspension: text}}
 		_, there, err := SuspensionOf(raw)
 		if !there {
 			t.Errorf("%q: SuspensionOf found no suspension", text)

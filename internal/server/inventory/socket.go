@@ -16,7 +16,7 @@ import (
 func HiddenServices(instances []incus.Instance) (all []string) {
 	for _, raw := range instances {
 		if l, _ := listing.Of(raw.Config); l.Hidden {
-			all = append(all, l.WhyHidden("service "+raw.Config[app.KeyService]+" of stack "+app.OwnerOf(raw.Config)))
+			all = append(all, l.WhyHidden("service "+raw.Config[app.KeyService]+" of stack "+app.StackOf(raw.Config)))
 		}
 	}
 	slices.Sort(all)

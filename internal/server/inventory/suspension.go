@@ -51,12 +51,12 @@ func withDetachedVolumes(raw *incus.Instance, devices map[string]map[string]stri
 
 // SuspensionOf returns the Suspension saved in an instance's tags, and whether there is one.
 func SuspensionOf(raw *incus.Instance) (s Suspension, there bool, err error) {
-	text, there := app.Current(raw.Config)[app.KeyHeld]
+	text, there := app.InCurrentFormat(raw.Config)[app.KeySuspension]
 	if !there {
 		return Suspension{}, false, nil
 	}
 	if err := json.Unmarshal([]byte(text), &s); err != nil {
-		return Suspension{}, true, fmt.Errorf("could not read %s of %s: %w", app.KeyHeld, raw.Name, err)
+		return Suspension{}, true, fmt.Errorf("could not read %s of %s: %w", app.KeySuspension, raw.Name, err)
 	}
 	return s, true, nil
 }
@@ -75,7 +75,7 @@ func (i *Instance) SuspendedFor() string {
 
 // WasSuspended reports whether an instance has run since it was suspended. Its Suspension is then out of date.
 func (i *Instance) WasSuspended() bool {
-	_, there := i.Config[app.KeyHeld]
+	_, there := i.Config[app.KeySuspension]
 	return there && !i.Suspended
 }
 
@@ -103,7 +103,7 @@ func HardwareAddresses(config map[string]string) map[string]string {
 // Given returns an instance's configuration as it was before the provider stopped and suspended it. If BootKey was changed after the
 // suspension, the new value is kept. So is CloudInitKey, which a project may forbid to change.
 func Given(raw *incus.Instance) map[string]string {
-	config := Patched(app.Current(raw.Config), ResumeRestarts(raw.Config))
+	config := Patched(app.InCurrentFormat(raw.Config), ResumeRestarts(raw.Config))
 	s, there, err := SuspensionOf(raw)
 	if !there || err != nil {
 		return config

@@ -21,7 +21,7 @@ func UpstreamsOf(config map[string]string) (Upstreams, error) {
 
 // ReadUpstreams reads upstreams from a tag.
 func ReadUpstreams(config map[string]string, key string) (Upstreams, error) {
-	text := app.Current(config)[key]
+	text := app.InCurrentFormat(config)[key]
 	if text == "" {
 		return nil, nil
 	}

@@ -34,7 +34,7 @@ func ImageWarnings(kind renderer.Type, spec renderer.Spec, profiles []incus.Prof
 
 	// A folder loses nothing if a disk covers it, or if the App's type is known not to use it.
 	lost := slices.DeleteFunc(slices.Clone(image.Volumes), func(folder string) bool {
-		return slices.Contains(kind.UnusedVolumes, folder) || slices.ContainsFunc(mounts, func(at string) bool { return app.Within(folder, at) })
+		return slices.Contains(kind.UnusedVolumes, folder) || slices.ContainsFunc(mounts, func(at string) bool { return app.PathIsWithin(folder, at) })
 	})
 	if len(lost) == 0 {
 		return nil

@@ -46,7 +46,7 @@ func Predict(spec renderer.Spec, profiles []incus.Profile, containerImage bool) 
 		checkOwned("the file "+f.Path, f.Path)
 		own := path.Join("/", spec.Devices[f.Volume]["path"]) // where the file's own disk is mounted; "/" for the root disk
 		// A mount hides the file if it covers the file's path, unless it is the file's own disk or lies above that disk.
-		hidesFile := func(d disk) bool { return app.Within(f.Path, d.path) && !app.Within(own, d.path) }
+		hidesFile := func(d disk) bool { return app.PathIsWithin(f.Path, d.path) && !app.PathIsWithin(own, d.path) }
 		if n := slices.IndexFunc(mounts, hidesFile); n >= 0 {
 			what := mounts[n].String()
 			if spec.Devices[mounts[n].name] == nil {

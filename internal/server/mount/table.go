@@ -66,7 +66,7 @@ func (t table) mountAt(path string) entry {
 		next := current
 		// Of the child mounts that contain the path, take the one nearest to the root, and of equals the newest.
 		for _, e := range t.children(current) {
-			if app.Within(path, e.mountPoint) && (next == current || len(e.mountPoint) <= len(next.mountPoint)) {
+			if app.PathIsWithin(path, e.mountPoint) && (next == current || len(e.mountPoint) <= len(next.mountPoint)) {
 				next = e
 			}
 		}

@@ -72,7 +72,7 @@ func parseBridge(current incus.Network) bridgeState {
 }
 
 // owner returns the name of the bridge's stack.
-func (s bridgeState) owner() string { return app.OwnerOf(s.Config) }
+func (s bridgeState) owner() string { return app.StackOf(s.Config) }
 
 // isLegacy reports whether the bridge was last written by a release without hubs, and so lists its peers in other stacks itself.
 func (s bridgeState) isLegacy() bool { return len(s.Networks) > 0 && !s.UsesHubs }

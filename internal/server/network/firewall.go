@@ -138,7 +138,7 @@ func (f firewall) mayHaveOfflineInstance() bool {
 
 // protectsInstance reports whether a stack's instance is behind this firewall, or its replacement will be.
 func (f firewall) protectsInstance(raw incus.Instance) bool {
-	return app.OwnerOf(raw.Config) != "" && (f.isAttached(raw) || slices.Contains(f.Apps, raw.Config[app.KeyApp]))
+	return app.StackOf(raw.Config) != "" && (f.isAttached(raw) || slices.Contains(f.Apps, raw.Config[app.KeyApp]))
 }
 
 // protectsApp reports whether protectsInstance is true for any instance of the App.
@@ -177,7 +177,7 @@ func (f firewall) ingressRules(ctx context.Context, present []incus.NetworkACLRu
 	// Collect the upstream rules of client Apps, and add the rules for published ports.
 	for _, raw := range f.instances.Instances {
 		name := raw.Config[app.KeyApp]
-		if app.OwnerOf(raw.Config) == "" { // an App outside stacks; within a stack, upstreams only determine the start order
+		if app.StackOf(raw.Config) == "" { // an App outside stacks; within a stack, upstreams only determine the start order
 			found, err := f.upstreamRules(ctx, name, inventory.ManagedNetwork(raw.ExpandedDevices), slices.Sorted(maps.Values(app.Uses(raw.Config))))
 			if err != nil {
 				return nil, err
@@ -286,7 +286,7 @@ func Admit(ctx context.Context, server Incus, instances inventory.Project, proje
 	owners := map[string]string{} // the stack of each bridge that has one of the upstreams
 	for _, other := range slices.Concat(upstreams, previousUpstreams) {
 		for _, raw := range instances.OfApp(other) {
-			if owner := app.OwnerOf(raw.Config); owner != "" {
+			if owner := app.StackOf(raw.Config); owner != "" {
 				owners[raw.ExpandedDevices["eth0"]["network"]] = owner
 			}
 		}

@@ -125,7 +125,7 @@ func (n Network) tags() map[string]string {
 
 // owns reports whether the tags in config mark a network or ACL as the stack's.
 func (n Network) owns(config map[string]string) bool {
-	return app.OwnerOf(config) == n.Owner && config[app.KeyProject] == n.Project
+	return app.StackOf(config) == n.Owner && config[app.KeyProject] == n.Project
 }
 
 // checkOwnership returns an error unless a network or ACL belongs to the stack and has a supported format. what names the object in the error.

@@ -26,7 +26,7 @@ func (n Network) surplusActionFor(users []incus.Instance, l Layout, removeSurplu
 	}
 
 	// A failed rollback may have left one of the stack's services running on the bridge.
-	if slices.ContainsFunc(users, func(raw incus.Instance) bool { return raw.Running() && app.OwnerOf(raw.Config) == n.Owner }) {
+	if slices.ContainsFunc(users, func(raw incus.Instance) bool { return raw.Running() && app.StackOf(raw.Config) == n.Owner }) {
 		return keepUnchanged
 	}
 

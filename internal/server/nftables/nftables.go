@@ -127,7 +127,7 @@ func lostPorts(project string, instances []incus.Instance, chains []string) (all
 
 	for _, raw := range instances {
 		// The owner is the instance's stack, or the stack or network that it serves as a link (a DNS and tunnel container), or else its App.
-		owner := cmp.Or(app.OwnerOf(raw.Config), raw.Config[app.KeyLinkOf], raw.Config[app.KeyApp])
+		owner := cmp.Or(app.StackOf(raw.Config), raw.Config[app.KeyLinkOf], raw.Config[app.KeyApp])
 		for _, name := range slices.Sorted(maps.Keys(raw.Devices)) {
 			usesNAT := raw.Devices[name]["type"] == "proxy" && app.IsTrue(raw.Devices[name]["nat"])
 			if usesNAT && raw.Running() && !slices.Contains(chains, prefix+raw.Name+"."+name) {
@@ -172,5 +172,5 @@ func ownerOf(network incus.Network) string {
 	if network.Config[app.KeyNetwork] != "" {
 		return app.NetworkOwner(network.Name)
 	}
-	return app.OwnerOf(network.Config)
+	return app.StackOf(network.Config)
 }

@@ -18,7 +18,7 @@ const firewallKey = "ipv4.firewall"
 // Title is the title of warnings about lost firewall rules.
 const Title = "Firewall rules are lost"
 
-const advice = "See " + app.Manual + "guides/install.md#keep-the-rules-of-incus"
+const advice = "See " + app.ManualURL + "guides/install.md#keep-the-rules-of-incus"
 
 // nextFirewallValue returns a value for firewallKey that differs from the current value but has the same meaning, because unset means true. Writing
 // it makes Incus reload the bridge without changing its behaviour.

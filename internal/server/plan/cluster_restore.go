@@ -64,7 +64,7 @@ func whyCannotRestoreCluster(kind renderer.Renderer, want Request, observed inve
 		return fmt.Sprintf(allStop, "the node of "+inventory.Joined(observed.Hidden)+" is offline")
 	case observed.Upgrading():
 		return "a major upgrade is unfinished. First apply without restore_point"
-	case !class.Rolls(): // with the desired number of replicas, the App is no longer a cluster
+	case !class.AllowsRolling(): // with the desired number of replicas, the App is no longer a cluster
 		return "an apply can't both return to a restore point and reduce a cluster to one replica. Apply these changes separately"
 	}
 	return ""

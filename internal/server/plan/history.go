@@ -42,7 +42,7 @@ func BuildOf(i *inventory.Instance, image string) Build {
 		Shared: settings.Shared, Rejected: i.Config[app.KeyRejected],
 	}
 	for name := range i.Mounts {
-		if device := app.AsWritten(i.OwnDevices[name]); device["path"] != "" && !app.IsTrue(device["readonly"]) {
+		if device := app.DeviceAsWritten(i.OwnDevices[name]); device["path"] != "" && !app.IsTrue(device["readonly"]) {
 			b.Mounts[device["path"]] = device["source"]
 		}
 	}

@@ -18,7 +18,7 @@ func (s DesiredState) OutsideRestorePoints(joint bool) []string {
 	// Ignore host paths that are neither data folders nor block devices.
 	devices := maps.Clone(s.App.Devices)
 	maps.DeleteFunc(devices, func(_ string, device map[string]string) bool {
-		_, isData := app.ServerData(device)
+		_, isData := app.ServerDataPath(device)
 		return app.IsHostPath(device) && !isData && !blockDevice.MatchString(device["source"])
 	})
 	all := slices.Concat(app.DataDisks(devices), s.App.Container.Options.WrittenShares())

@@ -84,7 +84,7 @@ func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered m
 	p.floats = want.App.Floating != nil
 	p.startsFirst = want.StartsFirst()
 	p.ReadsVersion = want.FollowTag && p.Versions == nil && !namesOneRelease(want.App.Image)
-	if _, seeds := kind.(renderer.Seeder); seeds && class.Rolls() && p.RestorePoint != "" && seen.First() != nil {
+	if _, seeds := kind.(renderer.Seeder); seeds && class.AllowsRolling() && p.RestorePoint != "" && seen.First() != nil {
 		p.planClusterRestore(kind, want, seen)
 		return p
 	}

@@ -90,7 +90,7 @@ func coldBeforeCluster(a renderer.App, spec renderer.Spec) string {
 // SourceOf returns how an agent backs up an App whose instances form a cluster; nil for any other App. Its Volume is empty if no volume has the data.
 func SourceOf(r renderer.Renderer, a renderer.App) *app.Source {
 	seeder, ok := r.(renderer.Seeder)
-	if class, _ := ClassOf(r, a); !ok || !class.Rolls() {
+	if class, _ := ClassOf(r, a); !ok || !class.AllowsRolling() {
 		return nil
 	}
 
@@ -149,8 +149,8 @@ func FindDrift(a inventory.App, rendered map[string]Rendered) {
 			if i.Tags.Spec == want.Cold && i.RestartsPaused && i.Running() && len(replica.Retired) == 0 {
 				i.Drift = slices.Sorted(slices.Values(append(i.Drift, renderer.RestartKey)))
 			}
-			if i == replica.Active && i.Config[app.KeyReturn] != "" { // an apply must finish the return
-				i.Drift = append(i.Drift, app.KeyReturn)
+			if i == replica.Active && i.Config[app.KeyPendingReturn] != "" { // an apply must finish the return
+				i.Drift = append(i.Drift, app.KeyPendingReturn)
 			}
 			if slices.Contains(wrongPorts, i) || i.LacksRules {
 				i.Drift = append(i.Drift, "ports")
@@ -192,7 +192,7 @@ func drift(i *inventory.Instance, want renderer.Spec) []string {
 		keys = append(keys, app.KeyBinding)
 	}
 	if i.WasSuspended() {
-		keys = append(keys, app.KeyHeld)
+		keys = append(keys, app.KeySuspension)
 	}
 	if i.Description != want.InPlace.Description {
 		keys = append(keys, "description")
@@ -206,7 +206,7 @@ func drift(i *inventory.Instance, want renderer.Spec) []string {
 
 // sameDevice reports whether a device matches the configuration. A disk's pool and source count only if they are configured.
 func sameDevice(have, want map[string]string) bool {
-	have = app.CanonicalDevice(app.AsWritten(have))
+	have = app.CanonicalDevice(app.DeviceAsWritten(have))
 	for _, key := range []string{"pool", "source"} {
 		if _, given := want[key]; !given && want["type"] == "disk" {
 			delete(have, key)

@@ -112,7 +112,7 @@ const (
 
 func orderOf(class app.Class) Order {
 	switch {
-	case class.Rolls(): // the replicas form a cluster, which each new instance joins
+	case class.AllowsRolling(): // the replicas form a cluster, which each new instance joins
 		return Members
 	case class.Atomic(): // old and new instances can run side by side, and one failure rolls back all replicas
 		return Together

@@ -59,7 +59,7 @@ func (t Task) Restores() bool {
 // earlier apply.
 func (t Task) WasStopped() bool {
 	return t.Action == Replace && t.Current != nil && !t.Current.Running() && !t.Current.Suspended && t.Candidate == nil && t.Current.Tags.Upgrade == "" &&
-		t.Current.Config[app.KeyEnds] == "" && t.Fault == nil
+		t.Current.Config[app.KeyExitPolicy] == "" && t.Fault == nil
 }
 
 func skip(t Task, reason string) Task {

@@ -98,7 +98,7 @@ func (p Plan) upgradeRefusal(seen inventory.App, want DesiredState) string {
 				"and change them after the upgrade"
 		}
 	}
-	if p.Class.Rolls() && !p.policy.AllowDowntime {
+	if p.Class.AllowsRolling() && !p.policy.AllowDowntime {
 		return "a major upgrade stops all replicas. To allow this, set rollout.allow_downtime = true"
 	}
 	return ""
@@ -107,7 +107,7 @@ func (p Plan) upgradeRefusal(seen inventory.App, want DesiredState) string {
 // upgradeTexts describes a major upgrade.
 func (p Plan) upgradeTexts() []string {
 	t, standbys := p.Tasks[0], []string(nil)
-	if p.Class.Rolls() {
+	if p.Class.AllowsRolling() {
 		t.role = "primary"
 		standbys = []string{"create new standbys from the new primary"}
 	}

@@ -77,7 +77,7 @@ func (r Rules) checkDevice(name string, device map[string]string) error {
 	// The remaining case is a disk that mounts a path of the host.
 	folders := r.allowList(key + ".paths")
 	contains := func(folder string) bool {
-		return app.Within(device["source"], folder)
+		return app.PathIsWithin(device["source"], folder)
 	}
 	if folders != nil && !slices.ContainsFunc(folders, contains) {
 		return r.forbiddenError(what, key+".paths")

@@ -174,7 +174,7 @@ func crowdedNode(a inventory.App, layout app.Layout) []Problem {
 func clusterProblems(a inventory.App, found Findings) (problems []Problem) {
 	if found.Outage != nil {
 		text := fmt.Sprintf("the cluster %s is not healthy", a.Name)
-		advice := "See " + app.Manual + "guides/operate-site.md#if-a-cluster-is-down"
+		advice := "See " + app.ManualURL + "guides/operate-site.md#if-a-cluster-is-down"
 		return []Problem{{Kind: Outage, Subject: "cluster " + a.Name, Text: text, Advice: advice, Cause: found.Outage}}
 	}
 
@@ -190,7 +190,7 @@ func clusterProblems(a inventory.App, found Findings) (problems []Problem) {
 		case m.Condition == renderer.Broken:
 			p.Advice = "If this lasts, `terraform apply` rebuilds it"
 		default:
-			p.Advice = "Check its log, and the network between the nodes. Then see " + app.Manual + "guides/operate-site.md#if-the-apply-doesnt-rebuild-it"
+			p.Advice = "Check its log, and the network between the nodes. Then see " + app.ManualURL + "guides/operate-site.md#if-the-apply-doesnt-rebuild-it"
 		}
 		problems = append(problems, p)
 	}

@@ -72,7 +72,7 @@ func (c PlannedApp) strategyProblems() []inventory.Problem {
 	// The plan skips a replica only if its node is offline.
 	offlineTask := slices.IndexFunc(c.Plan.Tasks, func(t plan.Task) bool { return t.Action == plan.Skip })
 	switch {
-	case c.Plan.Class.Rolls() && (c.Want.App.SharesRestorePoints() || !c.Plan.Forming):
+	case c.Plan.Class.AllowsRolling() && (c.Want.App.SharesRestorePoints() || !c.Plan.Forming):
 		return []inventory.Problem{inventory.Refusal("the instances of this App form a cluster, which snapshots can't restore. " +
 			"Remove restore_point and restore = true")}
 	case c.Plan.Strategy == plan.MajorUpgrade:
@@ -83,7 +83,7 @@ func (c PlannedApp) strategyProblems() []inventory.Problem {
 			t.Replica.Key, t.Reasons[0])}
 	case c.Plan.RestorePoint == "" || c.Plan.Joint || c.Want.App.IsService(): // no return is requested, or the rollout can perform it
 		return nil
-	case c.Plan.Class.Rolls(): // a cluster without any instance in service
+	case c.Plan.Class.AllowsRolling(): // a cluster without any instance in service
 		return []inventory.Problem{inventory.Refusal("restore_point needs an existing instance. Apply without restore_point, then set it. "+
 			"If the data is too damaged for that, give the volumes names that don't begin with %q, and set backup.restore instead", c.Want.App.Name+"-")}
 	case !c.Plan.Has(plan.Replace):
@@ -207,7 +207,7 @@ func (s *Store) versionProblems(c PlannedApp, p Point, upstreams []inventory.App
 	if recorded, _ := p.App(c.Want.App.Name); version.CheckStep(c.Plan.Versions, recorded.Version, c.Plan.From).Upgrade {
 		return []inventory.Problem{wrongChoice("restore point %s is from before the major upgrade to version %s, which has new volumes. "+
 			"Remove restore_point, and follow \"Return to the old version\" (%s)",
-			p.Name, c.Plan.From, app.Manual+"guides/postgres.md#return-to-the-old-version")}
+			p.Name, c.Plan.From, app.ManualURL+"guides/postgres.md#return-to-the-old-version")}
 	}
 
 	var all []inventory.Problem

@@ -77,7 +77,7 @@ func (c PlannedApp) InterruptedReturn() []inventory.Problem {
 	member := c.Seen.Returning()[0] // any member of the new cluster
 	ending := "The old cluster still has all its data. This apply first deletes the new one"
 	if isCommitted := !member.Undecided; isCommitted {
-		targetPoint, undoPoint := member.Tags.Restored, member.Config[app.KeyReturn]
+		targetPoint, undoPoint := member.Tags.Restored, member.Config[app.KeyPendingReturn]
 		ending = fmt.Sprintf("This apply first completes the return to %s. The data of the old cluster becomes restore point %s", targetPoint, undoPoint)
 	}
 	return []inventory.Problem{inventory.Warning("Interrupted update", "an apply was interrupted during a return to a restore point. %s", ending)}

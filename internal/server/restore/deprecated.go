@@ -24,7 +24,7 @@ func (s *Store) Convert(ctx context.Context, a inventory.App) error {
 	for _, key := range a.Keys() {
 		old := a.Replicas[key].Active
 		for _, i := range a.Replicas[key].Retired {
-			if wasSuspended := i.Config[app.KeyHeld] != ""; wasSuspended { // an update has stopped it and kept it for a rollback
+			if wasSuspended := i.Config[app.KeySuspension] != ""; wasSuspended { // an update has stopped it and kept it for a rollback
 				old = i // that update got as far as promoting this instance's successor
 			}
 		}

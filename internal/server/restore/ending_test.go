@@ -14,9 +14,9 @@ func TestHowAJournalEnds(t *testing.T) {
 		return &inventory.Instance{Suspended: suspended, Config: map[string]string{key: value}}
 	}
 	var (
-		waiting   = tagged(app.KeyHeld, `{"point": "shop-g1"}`, true)
-		started   = tagged(app.KeyHeld, `{"point": "shop-g1"}`, false)
-		earlier   = tagged(app.KeyHeld, `{"point": "shop-g0"}`, false)
+		waiting   = tagged(app.KeySuspension, `{"point": "shop-g1"}`, true)
+		started   = tagged(app.KeySuspension, `{"point": "shop-g1"}`, false)
+		earlier   = tagged(app.KeySuspension, `{"point": "shop-g0"}`, false)
 		candidate = tagged(app.KeyPending, "this", false)
 		committed = tagged(app.KeyCommitted, "this", false)
 		replacing = Journal{Name: "shop-g1", Group: "this", Replaces: true}

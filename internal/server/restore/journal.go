@@ -243,7 +243,7 @@ func (s *Store) stopAll(ctx context.Context, j Journal, apps []inventory.App, in
 		}
 		// A suspended instance is an old one that the rollout has already stopped.
 		if err == nil && !i.Suspended {
-			s.Volumes.Log(ctx, "roll back: stop "+i.Name, app.IsStep())
+			s.Volumes.Log(ctx, "roll back: stop "+i.Name, app.StepLogFields())
 			err = s.Instances.Stop(ctx, i.Name, i.VM)
 		}
 		if err != nil {

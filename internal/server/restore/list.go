@@ -24,7 +24,7 @@ func (s *Store) List(ctx context.Context, owner string, apps []string) ([]Point,
 		}
 		mounted = append(mounted, mountsOf(a)...)
 		for _, i := range a.Instances() {
-			for _, name := range app.Restores(i.Config) { // the upstreams with restore = true
+			for _, name := range app.RestoreUpstreams(i.Config) { // the upstreams with restore = true
 				if !slices.Contains(apps, name) {
 					apps = append(slices.Clip(apps), name)
 				}

@@ -79,7 +79,7 @@ func (l Live) Nodes() (nodes []string) {
 // Unsettled reports whether an interrupted apply may have left the data between two versions.
 func (l Live) Unsettled() bool {
 	return slices.ContainsFunc(l.Instances, func(raw incus.Instance) bool {
-		inactiveButHasRun := app.Current(raw.Config)[app.KeyPhase] != string(app.Active) && raw.LastUsedAt.Unix() > 0
+		inactiveButHasRun := app.InCurrentFormat(raw.Config)[app.KeyPhase] != string(app.Active) && raw.LastUsedAt.Unix() > 0
 		isStoppedForUpdate := inventory.IsSuspended(&raw)
 		// ExchangeKey marks an instance whose volume is detached for an unfinished restore.
 		mayNeedRestore := raw.Config[app.KeyJournal] != "" || raw.Config[inventory.ExchangeKey] != ""

@@ -87,7 +87,7 @@ func (p Pruning) Warnings() []inventory.Problem {
 		names = append(names, one.Name+" ("+one.Describe()+")")
 	}
 	return []inventory.Problem{inventory.Warning("Restore points will be deleted",
-		"a successful update deletes %s. Export what you need first%s", strings.Join(names, "; "), advice).As(app.Routine)} // part of an ordinary update
+		"a successful update deletes %s. Export what you need first%s", strings.Join(names, "; "), advice).As(app.RoutineNotice)} // part of an ordinary update
 }
 
 // reusesName reports whether the update of a single replica will take a restore point with the given name, and so has to delete an existing one. A

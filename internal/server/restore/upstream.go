@@ -39,7 +39,7 @@ func (c PlannedApp) sharingProblems() []inventory.Problem {
 	for _, raw := range c.Seen.Project.Instances {
 		if name := raw.Config[app.KeyApp]; name != "" && name != self {
 			uses[name] = slices.AppendSeq(uses[name], maps.Values(app.Uses(raw.Config)))
-			for _, upstream := range app.Restores(raw.Config) { // the upstreams with restore = true
+			for _, upstream := range app.RestoreUpstreams(raw.Config) { // the upstreams with restore = true
 				owners[upstream] = name
 			}
 		}
@@ -157,7 +157,7 @@ func (s *Store) isClustered(c PlannedApp, a inventory.App) bool {
 	if want, known := c.Want.Others.Upstreams[a.Name]; known {
 		if kind, err := s.Types.Get(want.App.Type); err == nil {
 			class, _ := plan.ClassOf(kind, want.App)
-			return class.Rolls() // old and new instances run together
+			return class.AllowsRolling() // old and new instances run together
 		}
 	}
 	i := newestInstance(a)
@@ -167,7 +167,7 @@ func (s *Store) isClustered(c PlannedApp, a inventory.App) bool {
 	// The upstream's configuration is unknown, so go by its instance names: only those of a cluster contain the generation.
 	kind, err := s.Types.Get(i.Tags.Type)
 	isSingle := len(a.Replicas) == 1
-	return err == nil && kind.Type().Class.Rolls() && i.Name == app.InstanceName(a.Name, isSingle, i.Tags.Replica, i.Tags.Generation)
+	return err == nil && kind.Type().Class.AllowsRolling() && i.Name == app.InstanceName(a.Name, isSingle, i.Tags.Replica, i.Tags.Generation)
 }
 
 // uncoveredDiskWarnings returns a warning for each writable disk of an instance that is not among the given devices, and so is not part of a restore

@@ -66,8 +66,8 @@ func FreezeOf(agent incus.Instance, name string) (Freeze, bool) {
 
 // Thawer returns a running agent that can thaw instances at a deadline. It reports false if the project has none.
 func Thawer(project inventory.Project) (incus.Instance, bool) {
-	// Only agents that support deadlines have the tag app.KeyThaws.
-	agents := project.Where(func(raw incus.Instance) bool { return raw.Config[app.KeyThaws] != "" && raw.Running() })
+	// Only agents that support deadlines have the tag app.KeyResumesPaused.
+	agents := project.Where(func(raw incus.Instance) bool { return raw.Config[app.KeyResumesPaused] != "" && raw.Running() })
 	if len(agents) == 0 {
 		return incus.Instance{}, false
 	}

@@ -58,7 +58,7 @@ func (s *Store) Where(ctx context.Context, extraPools []string, names incus.Name
 // commonTags returns the Incus configuration of a common volume: its tags and its size.
 func commonTags(v renderer.Volume) map[string]string {
 	config := map[string]string{app.KeyFormat: app.FormatTag, app.KeyStack: v.Common.Owner, app.KeyVolume: v.Common.Key}
-	return inventory.Patched(config, map[string]string{app.KeyNamed: v.Common.Named, "size": v.Size}) // Named is the name that Docker would use
+	return inventory.Patched(config, map[string]string{app.KeyDockerName: v.Common.Named, "size": v.Size}) // Named is the name that Docker would use
 }
 
 // noETag makes an update unconditional.

@@ -146,7 +146,7 @@ func (s *Set) AdoptFiles(ctx context.Context, old *inventory.Instance) ([]Placed
 func TreeAt(i *inventory.Instance, name string) (tree incus.FileTree, inside string) {
 	tree, inside = incus.FileTree{Instance: i.Name}, name
 	for device, mounted := range i.Mounts {
-		mountPath := path.Clean(app.AsWritten(i.OwnDevices[device])["path"]) // as the user has configured it
+		mountPath := path.Clean(app.DeviceAsWritten(i.OwnDevices[device])["path"]) // as the user has configured it
 		rest, below := strings.CutPrefix(name+"/", mountPath+"/")
 		if rest = path.Join("/", rest); below && len(rest) < len(inside) { // the innermost mount leaves the shortest rest
 			tree, inside = incus.FileTree{Pool: mounted.Pool, Volume: mounted.Volume, Member: i.LocationOf(device).Node}, rest

@@ -25,13 +25,13 @@ type Identity struct {
 
 // portableKeys are the configuration keys that describe a volume's data, and so stay valid for a copy in any pool.
 var portableKeys = []string{
-	app.KeyFormat, app.KeyApp, app.KeyStack, app.KeyReplica, app.KeyVolume, app.KeyRetain, app.KeyPhase, app.KeyNamed, app.KeyData, app.KeyCopied,
+	app.KeyFormat, app.KeyApp, app.KeyStack, app.KeyReplica, app.KeyVolume, app.KeyRetain, app.KeyPhase, app.KeyDockerName, app.KeyDatabase, app.KeyCopied,
 	app.KeyImported, app.KeyAdopted, app.KeyLastWrite, app.KeyHistory, incus.ShiftedKey, "size",
 }
 
 // Identity returns the name and the configuration that a copy in any pool needs to take the place of v.
 func (v Stored) Identity() Identity {
-	config := maps.Clone(app.Current(v.Config))
+	config := maps.Clone(app.InCurrentFormat(v.Config))
 	maps.DeleteFunc(config, func(key, _ string) bool { return !slices.Contains(portableKeys, key) })
 	return Identity{v.Name, config}
 }
@@ -58,9 +58,9 @@ func (i Identity) For(holder string) Identity {
 			config[key] = holder
 		}
 	}
-	// app.KeyNamed is the name that Docker would give the volume, which is "<stack>_<key>" unless the Compose file sets another.
-	if key, isDefaultName := strings.CutPrefix(config[app.KeyNamed], i.Holder()+"_"); isDefaultName {
-		config[app.KeyNamed] = holder + "_" + key
+	// app.KeyDockerName is the name that Docker would give the volume, which is "<stack>_<key>" unless the Compose file sets another.
+	if key, isDefaultName := strings.CutPrefix(config[app.KeyDockerName], i.Holder()+"_"); isDefaultName {
+		config[app.KeyDockerName] = holder + "_" + key
 	}
 	return Identity{holder + strings.TrimPrefix(i.Name, i.Holder()), config}
 }
@@ -68,7 +68,7 @@ func (i Identity) For(holder string) Identity {
 // Is reports whether i identifies the configured volume v of the given App and replica.
 func (i Identity) Is(appName, replica string, v renderer.Volume) bool {
 	if common := v.Common; common != nil { // a volume of a stack, whose name in Docker identifies it even if its key has changed
-		sameDockerName := common.Named != "" && i.Config[app.KeyNamed] == common.Named
+		sameDockerName := common.Named != "" && i.Config[app.KeyDockerName] == common.Named
 		return i.Config[app.KeyStack] == common.Owner && (i.Config[app.KeyVolume] == common.Key || sameDockerName)
 	}
 	return i.Config[app.KeyApp] == appName && i.Config[app.KeyVolume] == v.Name && (v.Shared || i.Config[app.KeyReplica] == replica)

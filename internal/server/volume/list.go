@@ -65,7 +65,7 @@ func (s *Store) listAmong(ctx context.Context, mayBeOurs incus.Names) ([]Stored,
 			if err := app.CheckFormatTag("volume "+v.Name, v.Config); err != nil {
 				return nil, err
 			}
-			v.Config = app.Current(v.Config)
+			v.Config = app.InCurrentFormat(v.Config)
 			all = append(all, Stored{v, placeOf(pool.Name, v.Location)})
 		}
 	}

@@ -74,7 +74,7 @@ func (s *Store) Owned(ctx context.Context, i *inventory.Instance) (map[string]St
 		case err != nil:
 			return nil, fmt.Errorf("could not read volume %s of %s: %w", mounted.Volume, i.Name, err)
 		// The volume belongs to no App, or to this replica.
-		case have.Config[app.KeyApp] == "", have.Config[app.KeyApp] == i.Tags.App && app.Current(have.Config)[app.KeyReplica] == i.Tags.Replica:
+		case have.Config[app.KeyApp] == "", have.Config[app.KeyApp] == i.Tags.App && app.InCurrentFormat(have.Config)[app.KeyReplica] == i.Tags.Replica:
 			all[device] = Stored{*have, i.LocationOf(device)}
 		}
 	}

@@ -181,7 +181,7 @@ func (s *Set) provide(ctx context.Context, v Volume) error {
 	if s.Current == nil && !s.store.perGeneration(v.Want) {
 		put, _ = withoutCopyTags(have) // a copy from an interrupted move becomes the replica's normal volume
 	}
-	put.Config = app.Current(put.Config)
+	put.Config = app.InCurrentFormat(put.Config)
 	maps.Copy(put.Config, s.tags(v))
 	delete(put.Config, unusedKey)
 	larger, err := needsToGrow(v.Want, have)

@@ -13,7 +13,7 @@ import (
 )
 
 // Sources returns the previous location of each volume that moved to another pool or node. An interrupted apply may have detached the
-// volumes from the old instance, so Sources also checks the devices saved in app.KeyHeld.
+// volumes from the old instance, so Sources also checks the devices saved in app.KeySuspension.
 func (s *Set) Sources(old *inventory.Instance) map[string]inventory.Location {
 	mounts := map[string]inventory.Mount{}
 	maps.Copy(mounts, old.Mounts)

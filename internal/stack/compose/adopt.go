@@ -63,7 +63,7 @@ func (r *reader) writtenFolders() (written []string) {
 func (r *reader) findAdopted() {
 	copied := slices.DeleteFunc(slices.Clone(r.Copied), func(folder string) bool { return containingFolder(folder, r.Adopted) == "" })
 	notYetCopied := slices.DeleteFunc(r.writtenFolders(), func(source string) bool {
-		return slices.ContainsFunc(copied, func(folder string) bool { return app.Within(folder, source) })
+		return slices.ContainsFunc(copied, func(folder string) bool { return app.PathIsWithin(folder, source) })
 	})
 	r.adoptableFolders = outermost(r.writtenFolders())
 	r.replacedFolders = outermost(slices.Concat(copied, notYetCopied))
@@ -74,7 +74,7 @@ func (r *reader) findAdopted() {
 			"If the stack has no other volume, undo that edit before you restore a lost server.", r.replacedFolders[0])
 	}
 	for _, folder := range r.Adopted {
-		if !slices.ContainsFunc(r.replacedFolders, func(source string) bool { return app.Within(source, folder) }) {
+		if !slices.ContainsFunc(r.replacedFolders, func(source string) bool { return app.PathIsWithin(source, folder) }) {
 			r.notes.Addf("Argument has no effect", "adopt_folders has %s, but no service mounts a folder at or below it for writing.", folder)
 		}
 	}
@@ -117,9 +117,9 @@ func (c *converter) addAdoptedBelow(m mount, source string) {
 		// Another mount of the service may already cover the place where the stale folder would appear.
 		isCovered := slices.ContainsFunc(c.mountsOf(c.config), func(other mount) bool {
 			at := resolveVarRun(other.Target)
-			return app.Within(inner.Target, at) && !app.Within(m.Target, at)
+			return app.PathIsWithin(inner.Target, at) && !app.PathIsWithin(m.Target, at)
 		})
-		if source == "/" || !app.Within(folder, source) || isCovered {
+		if source == "/" || !app.PathIsWithin(folder, source) || isCovered {
 			continue
 		}
 
@@ -146,11 +146,11 @@ var databaseFolder = regexp.MustCompile(`^/(var/lib/(postgresql|mysql|rabbitmq)|
 // data in a server folder for noteUnprotectedDatabases.
 func (c *converter) noteDatabase() {
 	isDataPath := func(at string) bool {
-		return c.Database && (databaseFolder.MatchString(at) || app.Within(c.App.Environment["PGDATA"], at))
+		return c.Database && (databaseFolder.MatchString(at) || app.PathIsWithin(c.App.Environment["PGDATA"], at))
 	}
 
 	for _, device := range c.App.Devices {
-		folder, isServerData := app.ServerData(device)
+		folder, isServerData := app.ServerDataPath(device)
 		if isServerData && device["readonly"] == "" && isDataPath(device["path"]) && SeemsFolder(folder) {
 			c.unprotectedDatabases = append(c.unprotectedDatabases, Database{Service: c.config.Name, Folder: folder})
 		}

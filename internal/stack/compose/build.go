@@ -43,7 +43,7 @@ func BuildAdvice(in Input, service, image string) string {
 		"  " + shellquote.Join(append(build, "build", service)...),
 		"  " + shellquote.Join("docker", "tag", cmp.Or(image, strings.ToLower(in.Name+"-"+service)), pushed),
 		"  " + shellquote.Join("docker", "push", pushed),
-		"Then name it in the stack. " + app.Manual + "guides/own-images.md has a registry for a home:",
+		"Then name it in the stack. " + app.ManualURL + "guides/own-images.md has a registry for a home:",
 		fmt.Sprintf("  overrides = { %q = { image = %q } }", service, pushed),
 	}, "\n")
 }

@@ -74,7 +74,7 @@ var incompatibleImages = []struct {
 		Misfit{"creates containers", "run it on a virtual machine with Docker", false},
 	},
 	{imagePattern(`sablier|ofelia|docker-crontab`), Misfit{
-		"starts containers, or commands in them", "run its jobs as services of their stacks (" + app.Manual + "guides/stack-commands.md#run-a-scheduled-job)", false,
+		"starts containers, or commands in them", "run its jobs as services of their stacks (" + app.ManualURL + "guides/stack-commands.md#run-a-scheduled-job)", false,
 	}},
 	{
 		imagePattern(`nginx-proxy|docker-gen|acme-companion|letsencrypt-nginx-proxy-companion`),

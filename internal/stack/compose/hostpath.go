@@ -74,7 +74,7 @@ func (c *converter) addHostPath(m mount, source string) {
 
 // ServerPathNote returns the warning that rollbacks don't restore a mounted path of the server.
 func ServerPathNote(source string) app.Warning {
-	return app.Warning{Title: NotRestored, Text: source + " is a path of the Incus server. Rollbacks don't restore it.", Kind: app.Once}
+	return app.Warning{Title: NotRestored, Text: source + " is a path of the Incus server. Rollbacks don't restore it.", Kind: app.ShownOnce}
 }
 
 // isKernelPath reports whether an absolute path is in /dev, /proc or /sys.

@@ -163,7 +163,7 @@ func (s Service) usesDefaultPort(image Image, ports ...int) bool {
 
 // isOnMount reports whether folder is at or below one of the App's mounts.
 func isOnMount(a renderer.App, folder string) bool {
-	return slices.ContainsFunc(mountPaths(a), func(at string) bool { return app.Within(folder, at) })
+	return slices.ContainsFunc(mountPaths(a), func(at string) bool { return app.PathIsWithin(folder, at) })
 }
 
 // mountPaths returns the container paths of the App's volumes, tmpfs mounts, files and disk devices.

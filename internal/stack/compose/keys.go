@@ -108,7 +108,7 @@ func (r *reader) noteIgnoredFor(owner, key, hint string) {
 // checkProjectKeys rejects or notes the top-level keys that the provider doesn't honour. It only checks the networks that a service uses.
 func (r *reader) checkProjectKeys() error {
 	if len(asMap(r.rawProject["jobs"])) > 0 {
-		r.noteIgnoredFor("the project", "jobs", "they never run. See "+app.Manual+"guides/stack-commands.md#run-a-scheduled-job")
+		r.noteIgnoredFor("the project", "jobs", "they never run. See "+app.ManualURL+"guides/stack-commands.md#run-a-scheduled-job")
 	}
 
 	used := map[string]bool{}

@@ -35,7 +35,7 @@ func (c *converter) noteHostRoutes() {
 	switch {
 	case joinsSharedNetwork: // it reaches other stacks through the networks of its stack's other services
 	case labelProxyImage.MatchString(c.config.Image):
-		c.notes.Add(app.Warning{Title: noRouteTitle, Kind: app.Once, About: []string{c.config.Name}, Text: "with network_mode: host, it reaches only " +
+		c.notes.Add(app.Warning{Title: noRouteTitle, Kind: app.ShownOnce, About: []string{c.config.Name}, Text: "with network_mode: host, it reaches only " +
 			"its own stack and published ports. For a stack named wiki, add this to its stack:\n" +
 			`  contents = ["{services: {` + c.config.Name + `: {network_mode: !reset null, ports: ['80:80', '443:443'], networks: [default, wiki_default]}}, ` +
 			`networks: {wiki_default: {external: true}}}"]`})

@@ -128,17 +128,17 @@ func projectDigest(services []Service) string {
 
 // noteOnce adds a warning that plans stop showing after the next apply.
 func (s *scanner) noteOnce(title, format string, args ...any) {
-	s.notes.Add(app.Warning{Title: title, Text: fmt.Sprintf(format, args...), Kind: app.Once})
+	s.notes.Add(app.Warning{Title: title, Text: fmt.Sprintf(format, args...), Kind: app.ShownOnce})
 }
 
 // noEffectNote returns a warning about a setting or file that has no effect.
 func noEffectNote(title, format string, args ...any) app.Warning {
-	return app.Warning{Title: title, Text: fmt.Sprintf(format, args...), Kind: app.Once, WithoutEffect: true}
+	return app.Warning{Title: title, Text: fmt.Sprintf(format, args...), Kind: app.ShownOnce, WithoutEffect: true}
 }
 
 // differenceNote returns a warning that the given services behave differently than in Docker.
 func differenceNote(services []string, format string, args ...any) app.Warning {
-	return app.Warning{Title: Differs, About: services, Text: fmt.Sprintf(format, args...), Kind: app.Once}
+	return app.Warning{Title: Differs, About: services, Text: fmt.Sprintf(format, args...), Kind: app.ShownOnce}
 }
 
 // OverrideNames lists the names of the override file that `docker compose` reads automatically when it is run without -f.

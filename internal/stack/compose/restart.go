@@ -44,7 +44,7 @@ func (c *converter) readRestart() {
 	}
 
 	if c.Ends != "" { // the main process may or must exit
-		c.App.Config[app.KeyEnds], c.rawLXCLines = c.Ends, append(c.rawLXCLines, renderer.LogExitStatus)
+		c.App.Config[app.KeyExitPolicy], c.rawLXCLines = c.Ends, append(c.rawLXCLines, renderer.LogExitStatus)
 		c.Keys["restart"] = digest(policy, c.Ends)
 		c.Retry, c.App.Container.Options.OnFailure = !neverRestarts, !neverRestarts && c.Ends == app.MayEnd
 	}

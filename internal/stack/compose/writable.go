@@ -52,7 +52,7 @@ func (c *converter) addMountedFile(m mount, name, local string, mode renderer.Mo
 		if !m.ReadOnly && MayBeData(m.Target) && c.App.Replicas > 1 {
 			text := fmt.Sprintf("each replica of service %s gets a copy of %s. If it changes its copy, the next update undoes that.", c.config.Name, m.Source)
 			// Limits makes each plan that replaces this service show the warning again.
-			c.notes.Add(app.Warning{Title: NotRestored, Text: text, Kind: app.Once, Limits: c.config.Name})
+			c.notes.Add(app.Warning{Title: NotRestored, Text: text, Kind: app.ShownOnce, LimitedService: c.config.Name})
 		}
 		return
 	}

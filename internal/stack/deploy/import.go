@@ -190,7 +190,7 @@ func (c *importJob) run(ctx context.Context, tools *toolbox.Toolbox) error {
 	}
 
 	// The tool reports its progress as one JSON object per line.
-	c.log(ctx, fmt.Sprintf("import %s into volume %s", c.From, c.Volume.Common.Name()), app.IsStep())
+	c.log(ctx, fmt.Sprintf("import %s into volume %s", c.From, c.Volume.Common.Name()), app.StepLogFields())
 	reports, output := io.Pipe()
 	streams.Output = output
 	go func() {
@@ -200,7 +200,7 @@ func (c *importJob) run(ctx context.Context, tools *toolbox.Toolbox) error {
 	lines := bufio.NewScanner(reports)
 	for lines.Scan() {
 		if json.Unmarshal(lines.Bytes(), &c.progress) == nil {
-			c.log(ctx, c.String(), app.IsProgress())
+			c.log(ctx, c.String(), app.ProgressLogFields())
 		}
 	}
 	if err := lines.Err(); err != nil {

@@ -77,7 +77,7 @@ func hasClients(project inventory.Project, stack string) bool {
 	return slices.ContainsFunc(project.Instances, func(client incus.Instance) bool {
 		upstreams := slices.Collect(maps.Values(app.Uses(client.Config)))
 		isUsed := func(service incus.Instance) bool { return slices.Contains(upstreams, service.Config[app.KeyApp]) }
-		return app.OwnerOf(client.Config) != stack && slices.ContainsFunc(services, isUsed)
+		return app.StackOf(client.Config) != stack && slices.ContainsFunc(services, isUsed)
 	})
 }
 

@@ -129,5 +129,5 @@ func (s Stack) withSharedStorage(ctx context.Context, e *rollout.Engine, node st
 		return err
 	}
 	return fmt.Errorf("%w: %s on node %s: %w. Each node must be able to mount it and to write there; see %sguides/storage.md#shared-storage",
-		inventory.ErrRefused, s.Shared.Export, node, err, app.Manual)
+		inventory.ErrRefused, s.Shared.Export, node, err, app.ManualURL)
 }

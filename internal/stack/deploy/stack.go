@@ -188,7 +188,7 @@ func RecordNames(ctx context.Context, e *rollout.Engine, w rollout.Workload, nam
 	past, err := e.ReadDataHistory(ctx, w)
 	for dockerName, name := range named {
 		if at := slices.IndexFunc(past.Volumes, func(v volume.Stored) bool { return v.Name == name }); at >= 0 {
-			err = errors.Join(err, e.Volumes(nil).Tag(ctx, past.Volumes[at], map[string]string{app.KeyNamed: dockerName}))
+			err = errors.Join(err, e.Volumes(nil).Tag(ctx, past.Volumes[at], map[string]string{app.KeyDockerName: dockerName}))
 		}
 	}
 	return err

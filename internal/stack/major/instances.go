@@ -153,7 +153,7 @@ func (c *conversion) withInstance(ctx context.Context, post incus.InstancesPost,
 
 // runScript runs a script in an instance, and returns its standard output. If the script fails, the error includes the start of its standard error.
 func (c *conversion) runScript(ctx context.Context, instance, name, script string) (string, error) {
-	c.instances.Log(ctx, name+" the databases of "+c.App, app.IsStep())
+	c.instances.Log(ctx, name+" the databases of "+c.App, app.StepLogFields())
 	result, err := c.instances.Exec(ctx, instance, incus.ExecPost{
 		Command: []string{"bash", "-c", commonScript + script, name}, Cwd: "/",
 		Environment: map[string]string{"VOLUME": volumePath, "TARGET": path.Join(volumePath, c.Folder)},

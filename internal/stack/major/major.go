@@ -56,7 +56,7 @@ func (u Upgrade) Run(ctx context.Context, e *rollout.Engine, wants []plan.Reques
 		return nil, err
 	}
 
-	c.instances.Log(ctx, u.String(), app.IsStep())
+	c.instances.Log(ctx, u.String(), app.StepLogFields())
 	var dumpNotes, loadNotes string
 
 	// To save time, the new instance starts during the dump, and the copy of the old instance is deleted during the load.

@@ -44,7 +44,7 @@ func deleteAbandoned(ctx context.Context, e *rollout.Engine, a inventory.Abandon
 	}
 
 	for _, raw := range behindFence(a, project.Abandoned) {
-		e.Instances().Log(ctx, "delete the abandoned instance "+raw.Name, app.IsStep())
+		e.Instances().Log(ctx, "delete the abandoned instance "+raw.Name, app.StepLogFields())
 		if err := stopAndDelete(ctx, e, raw); err != nil {
 			return err
 		}
@@ -84,7 +84,7 @@ func (m Move) Abandon(ctx context.Context, e *rollout.Engine) error {
 			delete(fence.Config, inventory.NoStartKey)
 		}
 
-		e.Instances().Log(ctx, "abandon the instances on node "+a.Node, app.IsStep())
+		e.Instances().Log(ctx, "abandon the instances on node "+a.Node, app.StepLogFields())
 		if err := putFence(ctx, e, fence); err != nil {
 			return fmt.Errorf("could not change profile %s: %w", fence.Name, err)
 		}

@@ -94,7 +94,7 @@ func (m *machine) restore(r *Repository, c call) error {
 	for _, include := range c.flags["--include"] {
 		name, below, _ := strings.Cut(strings.TrimPrefix(include, "/"), "/")
 		target := path.Join(c.flags["--target"][0], name)
-		data := snapshot.Volumes[name].Without(func(file string) bool { return !app.Within(file, "/"+below) })
+		data := snapshot.Volumes[name].Without(func(file string) bool { return !app.PathIsWithin(file, "/"+below) })
 		wanted, present := data.Files(), m.filesIn(target)
 		if present == nil {
 			return fmt.Errorf("%s was unmounted", target)

@@ -35,7 +35,7 @@ func (a *Agents) Folder(folder string) map[string]string {
 func (a *Agents) Erase(folder string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	maps.DeleteFunc(a.files, func(file, _ string) bool { return app.Within(file, folder) })
+	maps.DeleteFunc(a.files, func(file, _ string) bool { return app.PathIsWithin(file, folder) })
 }
 
 // filesBelow returns the files that are inside folder, with folder removed from their paths.
@@ -53,7 +53,7 @@ func filesBelow(files map[string]string, folder string) map[string]string {
 func (m *machine) deviceOf(file string) map[string]string {
 	agent, _ := m.server.Instance(m.instance)
 	for _, device := range agent.Devices {
-		if device["type"] == "disk" && device["path"] != "/" && app.Within(file, device["path"]) {
+		if device["type"] == "disk" && device["path"] != "/" && app.PathIsWithin(file, device["path"]) {
 			return device
 		}
 	}
@@ -123,7 +123,7 @@ func (m *machine) Merge(from, to string) error {
 // RemoveAll implements backups.Machine.
 func (m *machine) RemoveAll(folder string) error {
 	m.editFiles(folder, func(files map[string]string, at string) {
-		maps.DeleteFunc(files, func(file, _ string) bool { return app.Within(file, at) })
+		maps.DeleteFunc(files, func(file, _ string) bool { return app.PathIsWithin(file, at) })
 	})
 	return nil
 }

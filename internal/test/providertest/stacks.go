@@ -559,7 +559,7 @@ func (s *Shop) Holds(want string) {
 		}
 	}
 	for _, i := range s.Incus.Instances() {
-		if !i.Running() && i.Config[app.KeyEnds] == "" {
+		if !i.Running() && i.Config[app.KeyExitPolicy] == "" {
 			s.T.Errorf("%s is %s", i.Name, i.Status)
 		}
 	}

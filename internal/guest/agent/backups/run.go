@@ -51,7 +51,7 @@ func (w workload) ownsVolume(v volume.Identity) bool {
 func (p *Process) workloadsOf(self backup.Agent, project inventory.Project) map[string]workload {
 	all := map[string]workload{}
 	for _, raw := range project.Instances {
-		tag, w := app.BackupOf(raw.Config), workload{owner: app.OwnerOf(raw.Config)}
+		tag, w := app.BackupOf(raw.Config), workload{owner: app.StackOf(raw.Config)}
 		if !slices.Contains(tag.Destinations(), self.Settings.Name) {
 			continue
 		}
@@ -69,14 +69,14 @@ func (p *Process) workloadsOf(self backup.Agent, project inventory.Project) map[
 		w.maxPause = tag.MaxPause
 		if w.owner == "" { // an App, rather than a service of a stack
 			w.owner = raw.Config[app.KeyApp]
-			w.apps = append([]string{w.owner}, app.Restores(raw.Config)...)
+			w.apps = append([]string{w.owner}, app.RestoreUpstreams(raw.Config)...)
 		}
 
 		// The agent on the node with the data is responsible. Without data, it is the alphabetically last node with an instance, so all agents agree.
 		for _, name := range w.apps {
 			w.agentNode = cmp.Or(w.agentNode, p.dataNode(project.OfApp(name), w.Scope))
 		}
-		w.agentNode = cmp.Or(w.agentNode, p.dataNode(project.OfOwner(app.OwnerOf(raw.Config)), w.Scope), max(all[w.owner].agentNode, raw.Location))
+		w.agentNode = cmp.Or(w.agentNode, p.dataNode(project.OfOwner(app.StackOf(raw.Config)), w.Scope), max(all[w.owner].agentNode, raw.Location))
 		all[w.owner] = w
 	}
 

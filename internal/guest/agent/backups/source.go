@@ -107,7 +107,7 @@ func distance(member incus.Instance, from backup.Agent) int {
 func membersOf(project inventory.Project, name string) ([]incus.Instance, error) {
 	members := slices.Clone(project.OfApp(name))
 	for _, raw := range members {
-		if isRestoringOrUpgrading := raw.Config[app.KeyReturn]+raw.Config[app.KeyUpgrade] != ""; isRestoringOrUpgrading {
+		if isRestoringOrUpgrading := raw.Config[app.KeyPendingReturn]+raw.Config[app.KeyUpgrade] != ""; isRestoringOrUpgrading {
 			return nil, errUnfinishedApply
 		}
 	}

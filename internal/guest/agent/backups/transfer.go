@@ -138,10 +138,10 @@ func (t *transferJob) pathsToDownload(ctx context.Context) ([]string, error) {
 func (t *transferJob) pathsOnMount(mountPoint string, wanted []string) (paths []string) {
 	nested := t.mountsBelow(mountPoint)
 	for _, file := range wanted {
-		if app.Within(mountPoint, file) {
+		if app.PathIsWithin(mountPoint, file) {
 			return []string{mountPoint}
 		}
-		if app.Within(file, mountPoint) && !slices.ContainsFunc(nested, func(other string) bool { return app.Within(file, other) }) {
+		if app.PathIsWithin(file, mountPoint) && !slices.ContainsFunc(nested, func(other string) bool { return app.PathIsWithin(file, other) }) {
 			paths = append(paths, file)
 		}
 	}
@@ -150,7 +150,7 @@ func (t *transferJob) pathsOnMount(mountPoint string, wanted []string) (paths []
 
 // mountsBelow returns the mount points below mountPoint.
 func (t *transferJob) mountsBelow(mountPoint string) []string {
-	return slices.DeleteFunc(slices.Clone(t.mountPoints), func(other string) bool { return other == mountPoint || !app.Within(other, mountPoint) })
+	return slices.DeleteFunc(slices.Clone(t.mountPoints), func(other string) bool { return other == mountPoint || !app.PathIsWithin(other, mountPoint) })
 }
 
 // patternsPerCommand keeps restic's command line within Linux's size limit, even with paths of the maximum length.

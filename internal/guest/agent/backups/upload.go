@@ -122,12 +122,12 @@ func (u *uploadJob) addVolumes(ctx context.Context) error {
 // last successful backup. If one of them is now empty or different, a disk is probably not mounted, and addFolder returns an error.
 func (u *uploadJob) addFolder(ctx context.Context, source string, previous backup.Mounts) error {
 	repository := u.Settings.Folder()
-	if repository != "" && app.Within(source, repository) {
+	if repository != "" && app.PathIsWithin(source, repository) {
 		return errors.New("it belongs to the repository. Remove it from backup.folders, or choose another repository")
 	}
 	name := backup.FolderName(source)
 	mountPath := path.Join(u.folder, name)
-	if repository != "" && app.Within(repository, source) { // don't back up the repository into itself
+	if repository != "" && app.PathIsWithin(repository, source) { // don't back up the repository into itself
 		u.exclude(mountPath, []string{escapePattern(strings.TrimPrefix(path.Clean(repository), source+"/"))})
 	}
 
@@ -170,7 +170,7 @@ func (u *uploadJob) addFolder(ctx context.Context, source string, previous backu
 	}
 
 	u.exclude(mountPath, u.ExcludedIn(source))
-	folder := backup.Folder{Path: source, Folder: name, Empty: len(current) == 0, Shared: source == u.Shared}
+	folder := backup.Folder{Path: source, Folder: name, Empty: len(current) == 0, Shared: source == u.SharedFolder}
 	if folder.Shared { // it is the stack's folder in the storage that all nodes share, with a subfolder for each volume
 		folder.Volumes = u.sharedVolumeKeys()
 	}

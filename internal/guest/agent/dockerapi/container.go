@@ -95,7 +95,7 @@ func newEntry(project string, raw incus.Instance, tags app.Tags) entry {
 	imageConfig := cmp.Or(app.UnpackImageConfig(raw.Config[app.KeyImageConfig]), &app.ImageConfig{})
 	e := entry{
 		id: containerID(project, tags.App, tags.Replica), instance: raw.Name, node: raw.Location,
-		app: tags.App, owner: cmp.Or(app.OwnerOf(raw.Config), tags.App),
+		app: tags.App, owner: cmp.Or(app.StackOf(raw.Config), tags.App),
 		name: containerName(raw, tags, listed), hostname: cmp.Or(listed.Hostname, raw.Name),
 		image: cmp.Or(listed.Image, imageOfApp(raw, tags)), imageID: "sha256:" + tags.Image, imageDigest: tags.Digest, architecture: raw.Architecture,
 		created: raw.CreatedAt, started: raw.LastUsedAt, state: stateOf(raw),
@@ -127,7 +127,7 @@ func newEntry(project string, raw incus.Instance, tags app.Tags) entry {
 func containerName(raw incus.Instance, tags app.Tags, l listing.Listing) string {
 	switch service := raw.Config[app.KeyService]; {
 	case service != "":
-		return cmp.Or(l.Name, app.OwnerOf(raw.Config)+"-"+service+"-"+containerNumber(tags.Replica))
+		return cmp.Or(l.Name, app.StackOf(raw.Config)+"-"+service+"-"+containerNumber(tags.Replica))
 	case tags.Replica == firstReplica:
 		return tags.App
 	}

@@ -69,7 +69,7 @@ func mountsOf(raw incus.Instance) map[string]writableMount {
 
 		at := path.Join("/", launcher.FinalPath(device["path"]))
 		volume, _, _ := strings.Cut(device["source"], "/")
-		switch folder, isFolder := app.ServerData(device); { // isFolder: a folder of the server that may hold the user's data
+		switch folder, isFolder := app.ServerDataPath(device); { // isFolder: a folder of the server that may hold the user's data
 		case at == "/":
 			all[at] = writableMount{"the root disk of " + raw.Name, device["pool"]}
 		case device["pool"] != "":
@@ -136,7 +136,7 @@ func (m *Monitor) measure(ctx context.Context, raw incus.Instance, pools []resto
 func (p project) activeContainers() []incus.Instance {
 	return p.Where(func(raw incus.Instance) bool {
 		isActive := raw.Config[app.KeyPhase] == string(app.Active)
-		isResting := !raw.Running() && (raw.Config[app.KeyHalted] != "" || raw.Config[app.KeyEnds] != "")
+		isResting := !raw.Running() && (raw.Config[app.KeyHalted] != "" || raw.Config[app.KeyExitPolicy] != "")
 		return isActive && !isResting && raw.Type == "container" && !isHelper(raw.Config) && !temporary.IsInstance(raw.Name)
 	})
 }

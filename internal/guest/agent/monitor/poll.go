@@ -113,7 +113,7 @@ func ownerOf(config map[string]string) string {
 		return "docker-socket." + agent.Name
 	}
 	// Its stack, or the stack or network that it connects across nodes as a link, or else its App.
-	return cmp.Or(app.OwnerOf(config), config[app.KeyLinkOf], config[app.KeyApp])
+	return cmp.Or(app.StackOf(config), config[app.KeyLinkOf], config[app.KeyApp])
 }
 
 // instance returns the Incus instance with the given name, which must exist in the project.
@@ -194,7 +194,7 @@ func (m *Monitor) checkNodes(ctx context.Context, p project, result pollResult) 
 			nodes[node.Name] = app.NodeEvacuated
 		} else if node.Status == app.NodeOffline {
 			alert := Alert{Kind: kindOffline, Text: "node " + node.Name + " is offline", Scopes: []string{scope, membersScope(node.Name)}, grace: deadGrace}
-			alert.details = alert.Text + ". If it is lost for good, see " + app.Manual + "guides/operate-site.md#replace-a-dead-node"
+			alert.details = alert.Text + ". If it is lost for good, see " + app.ManualURL + "guides/operate-site.md#replace-a-dead-node"
 			result.alerts["node "+node.Name] = alert
 		}
 	}

@@ -33,7 +33,7 @@ func (p project) hiddenServices() (problems []string) {
 // has left closed (listed with an unreachable address).
 func (m *Monitor) checkDockerSockets(ctx context.Context, p project, result pollResult) {
 	for _, raw := range p.Where(func(raw incus.Instance) bool { return raw.Running() && !temporary.IsInstance(raw.Name) }) {
-		owner := app.OwnerOf(raw.Config)
+		owner := app.StackOf(raw.Config)
 		name, scopes := raw.Config[app.KeyApp], []string{ownerScope(owner), scopeNodes}
 		if p.LacksSocket(raw) { // the grace period is longer than it takes to replace the socket
 			result.alerts["socket of "+name] = Alert{Kind: kindDead, Text: listing.MissingText(raw.Config), Scopes: scopes, grace: incusDownGrace}

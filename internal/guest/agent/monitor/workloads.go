@@ -199,8 +199,8 @@ type exitResult struct {
 // hasCompleted reports whether a stopped instance is a job that is allowed to exit and has not failed. An unknown exit status counts as success,
 // because a reboot may delete the record of it.
 func (m *Monitor) hasCompleted(ctx context.Context, raw incus.Instance) bool {
-	// Without the tag KeyEnds, the instance is no job. One that must end counts as completed; only for one that may end is the exit status read.
-	if ends := raw.Config[app.KeyEnds]; ends != app.MayEnd {
+	// Without the tag KeyExitPolicy, the instance is no job. One that must end counts as completed; only for one that may end is the exit status read.
+	if ends := raw.Config[app.KeyExitPolicy]; ends != app.MayEnd {
 		return ends == app.MustEnd
 	}
 	if known, has := m.exits[raw.Name]; has && known.start.Equal(raw.LastUsedAt) {

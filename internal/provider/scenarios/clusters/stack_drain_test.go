@@ -322,11 +322,11 @@ func TestApplyAfterAKilledDestroyLetsItsLinksRestartAgain(t *testing.T) {
 	s := spreadShop(t)
 	isLink := func(i incus.Instance) bool { return i.Config[app.KeyLinkOf] != "" }
 	link := s.Incus.Instances()[slices.IndexFunc(s.Incus.Instances(), isLink)]
-	s.Tagged(link.Name, map[string]string{"boot.autorestart": "false", app.KeyPaused: "true"})
+	s.Tagged(link.Name, map[string]string{"boot.autorestart": "false", app.KeyRestartsOff: "true"})
 
 	s.MustNot("refresh", s.Refresh())
 	s.MustApply(s.Config)
-	if config := s.ConfigOf(link.Name); config["boot.autorestart"] != "true" || config[app.KeyPaused] != "" {
+	if config := s.ConfigOf(link.Name); config["boot.autorestart"] != "true" || config[app.KeyRestartsOff] != "" {
 		t.Errorf("the link has %v", config)
 	}
 	s.MustBeSettled(s.Config)

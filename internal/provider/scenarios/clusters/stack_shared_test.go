@@ -47,7 +47,7 @@ func (n *storage) below(folder string) map[string]bool {
 	defer n.mu.Unlock()
 	found := map[string]bool{}
 	for name, isFile := range n.entries {
-		if app.Within(name, folder) {
+		if app.PathIsWithin(name, folder) {
 			found[strings.TrimPrefix(name, folder)] = isFile
 		}
 	}
@@ -58,7 +58,7 @@ func (n *storage) below(folder string) map[string]bool {
 func (n *storage) put(folder string, entries map[string]bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	maps.DeleteFunc(n.entries, func(name string, _ bool) bool { return app.Within(name, folder) })
+	maps.DeleteFunc(n.entries, func(name string, _ bool) bool { return app.PathIsWithin(name, folder) })
 	for name, isFile := range entries {
 		n.entries[folder+name] = isFile
 	}

@@ -113,7 +113,7 @@ func TestNothingRestartsANewVersionBeforeItsCommit(t *testing.T) {
 		}
 
 		s.ServePages(func(v Visit) int {
-			if cron, _ := s.Incus.Instance("shop-cron"); cron.Config[app.KeyPaused] != "" && cron.Config[app.KeyVersion] == "1.0.0" {
+			if cron, _ := s.Incus.Instance("shop-cron"); cron.Config[app.KeyRestartsOff] != "" && cron.Config[app.KeyVersion] == "1.0.0" {
 				s.SetStatus("shop-cron", "Stopped")
 			}
 			return 200

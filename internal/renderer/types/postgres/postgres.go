@@ -140,7 +140,7 @@ func (Renderer) Advise(a renderer.App) app.Warnings {
 	if a.Params.Bool("synchronous_strict") {
 		text = "with two replicas and synchronous_strict, all writes stop while either replica is down. With three replicas, they continue."
 	}
-	return app.Warnings{{Title: "No standby after a failure", Text: text, Kind: app.Once}}
+	return app.Warnings{{Title: "No standby after a failure", Text: text, Kind: app.ShownOnce}}
 }
 
 // Ports implements renderer.Ports. It omits Patroni's port, because its connections need no draining.
