@@ -50,7 +50,7 @@ func (f facts) sharedVolumes(wants []plan.Request, remounts []remount) (all []de
 		v.ByName = f.builder.folderByName(v.Named) // Named is the volume's name in Docker
 		v.Left = f.formerFolders(v.Folder)
 		v.Start = f.expectedDataIn(v.Folder, remounts)
-		v.Start.Accepts = f.builder.Storage[key].Accepts
+		v.Start.AcceptedMark = f.builder.Storage[key].Accepts
 
 		for _, want := range wants {
 			for _, mount := range want.App.Container.Options.Shared {
@@ -75,7 +75,7 @@ func (f facts) expectedDataIn(folder string, remounts []remount) dataloss.Start 
 	isNew := f.deployed.services.Empty()
 	s := dataloss.Start{
 		Mark: dataloss.FirstMark(f.serverFingerprint, folder), WasUsed: f.lastSharedFolders()[path.Base(folder)] == folder,
-		MayBeEmpty: isNew && f.builder.StartsEmpty, Restores: isNew && f.builder.RestoresBackup,
+		MayBeEmpty: isNew && f.builder.StartsEmpty, RestoresBackup: isNew && f.builder.RestoresBackup,
 	}
 
 	history := f.deployed.dataHistory.History
@@ -89,7 +89,7 @@ func (f facts) expectedDataIn(folder string, remounts []remount) dataloss.Start 
 		s.GetsCopy = true                        // the user is told to copy the data of the old mount here
 		for _, former := range history.Folders { // a copy under a new key inherits the mark of the old folder
 			// Vouches is true for the mark of the same volume with the same or a higher serial number.
-			isLater := last.Mark == "" || dataloss.ParseMark(former.Mark).Vouches(dataloss.ParseMark(last.Mark))
+			isLater := last.Mark == "" || dataloss.ParseMark(former.Mark).IsSameOrNewer(dataloss.ParseMark(last.Mark))
 			if isLater && m.from.inSharedStorage && app.PathIsWithin(m.from.sharedPath(), former.Path) {
 				last.Mark = former.Mark
 				s.CopyIsMarked = m.from.sharedPath() == former.Path && m.to.sharedPath() == folder
@@ -125,7 +125,7 @@ func (b appBuilder) folderByName(named string) string {
 // it may start empty or is restored from a backup.
 func (f facts) newFolders(wants []plan.Request, volumes []deploy.SharedVolume) (all []string) {
 	for _, v := range volumes {
-		if !v.Start.WasUsed || v.Start.MayBeEmpty || v.Start.Restores {
+		if !v.Start.WasUsed || v.Start.MayBeEmpty || v.Start.RestoresBackup {
 			all = append(all, v.Folder)
 		}
 	}
@@ -154,7 +154,7 @@ func (f facts) sharedFolderWarnings(shared deploy.Shared, remounts []remount) (w
 	var used []string
 	for _, v := range shared.Volumes {
 		used = append(used, v.Folder)
-		if f.change.priorState == nil && v.Start.WasUsed && !v.Start.Restores {
+		if f.change.priorState == nil && v.Start.WasUsed && !v.Start.RestoresBackup {
 			warnings.Addf(deploy.ExistingData, "the new stack starts on %s, which an earlier stack of this name has left. To start empty, "+
 				"first move that folder away, and set overrides = { %q = { start_empty = [%q] } }.", v.Folder, v.Service, v.At)
 		}

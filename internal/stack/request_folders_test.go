@@ -85,7 +85,7 @@ func TestOnlyANewStackMayStartEmptyOrRestore(t *testing.T) {
 			if !isNew {
 				f.deployed.services = Services{"shop-web": {Seen: inventory.App{Replicas: map[string]*inventory.Replica{"0": {Active: &inventory.Instance{}}}}}}
 			}
-			if got, want := f.expectedDataIn("/mnt", nil), isNew && asks; got.MayBeEmpty != want || got.Restores != want {
+			if got, want := f.expectedDataIn("/mnt", nil), isNew && asks; got.MayBeEmpty != want || got.RestoresBackup != want {
 				t.Errorf("new: %t, asks: %t: got %+v", isNew, asks, got)
 			}
 		}
@@ -102,7 +102,7 @@ func TestWhichSharedFolderAnApplyCreates(t *testing.T) {
 		{"a new one", dataloss.Start{}, "", []string{"/mnt/a"}},
 		{"one that has had data", dataloss.Start{WasUsed: true}, "", nil},
 		{"with start_empty", dataloss.Start{WasUsed: true, MayBeEmpty: true}, "", []string{"/mnt/a"}},
-		{"from a backup", dataloss.Start{WasUsed: true, Restores: true}, "/old", []string{"/mnt/a", "/mnt/a/old"}},
+		{"from a backup", dataloss.Start{WasUsed: true, RestoresBackup: true}, "/old", []string{"/mnt/a", "/mnt/a/old"}},
 		{"a new part", dataloss.Start{WasUsed: true}, "/new", []string{"/mnt/a/new"}},
 		{"a part that has had data", dataloss.Start{WasUsed: true}, "/old", nil},
 	} {

@@ -46,9 +46,9 @@ func (m Mark) String() string {
 	return fmt.Sprint(m.ID, "-", m.Serial)
 }
 
-// Among selects the relevant mark from those found in a folder. There can be several, because copying data also copies its marks. It returns the
+// NewestAmong selects the relevant mark from those found in a folder. There can be several, because copying data also copies its marks. It returns the
 // newest mark with m's ID, or else the newest mark of any volume, or the zero value if found is empty.
-func (m Mark) Among(found []Mark) Mark {
+func (m Mark) NewestAmong(found []Mark) Mark {
 	own := slices.DeleteFunc(slices.Clone(found), func(other Mark) bool { return other.ID != m.ID })
 	if len(own) > 0 {
 		found = own
@@ -59,13 +59,13 @@ func (m Mark) Among(found []Mark) Mark {
 	return slices.MaxFunc(found, func(a, b Mark) int { return cmp.Or(cmp.Compare(a.Serial, b.Serial), cmp.Compare(a.ID, b.ID)) })
 }
 
-// Vouches reports whether a folder with the mark m holds the data that wanted identifies: the same volume, in the same or a later version.
-func (m Mark) Vouches(wanted Mark) bool { return m.ID == wanted.ID && m.Serial >= wanted.Serial }
+// IsSameOrNewer reports whether a folder with the mark m holds the data that wanted identifies: the same volume, in the same or a later version.
+func (m Mark) IsSameOrNewer(wanted Mark) bool { return m.ID == wanted.ID && m.Serial >= wanted.Serial }
 
 // Next returns the mark to write into a folder so that all other copies of the volume become outdated. m is the volume's last known mark, and found
 // is the mark that the folder has now, as selected by Mark.Among.
 func (m Mark) Next(found Mark) Mark {
-	if found.Vouches(m) {
+	if found.IsSameOrNewer(m) {
 		m = found
 	}
 	m.Serial++

@@ -15,9 +15,9 @@ type Start struct {
 
 	CopyIsMarked bool // the data to copy is a whole folder with a mark, so the copy must have the mark too
 
-	MayBeEmpty bool   // the user has set start_empty
-	Restores   bool   // a backup will be restored into the volume, possibly on a new cluster
-	Accepts    string // the value of accept_data: a mark that the user accepts although it is not the expected one
+	MayBeEmpty     bool   // the user has set start_empty
+	RestoresBackup bool   // a backup will be restored into the volume, possibly on a new cluster
+	AcceptedMark   string // the value of accept_data: a mark that the user accepts although it is not the expected one
 }
 
 // Found describes the current state of the volume's folder.
@@ -30,18 +30,18 @@ type Found struct {
 // EvaluateStart decides whether the services may start on the data that was found. It returns Safe, WarnExisting, WarnEmpty, RefuseEmpty,
 // RefuseOutdated, RefuseForeign or RefuseUnmarked.
 func EvaluateStart(s Start, found Found) Verdict {
-	hasExpectedMark := found.Mark.Vouches(s.Mark)                               // the same volume, with the same or a later serial
+	hasExpectedMark := found.Mark.IsSameOrNewer(s.Mark)                         // the same volume, with the same or a later serial
 	isOutdated := !hasExpectedMark && (found.Mark.ID == s.Mark.ID || s.WasLeft) // an older copy of the volume
 	isForeign := found.Mark.ID != "" && found.Mark.ID != s.Mark.ID              // the data of a different volume
-	isAccepted := s.Accepts == found.Mark.String()
+	isAccepted := s.AcceptedMark == found.Mark.String()
 	hasLostMark := s.WasMarked && !hasExpectedMark
 	copyLacksMark := s.CopyIsMarked && !hasExpectedMark
-	mayStartOver := s.MayBeEmpty || s.Restores
+	mayStartOver := s.MayBeEmpty || s.RestoresBackup
 
 	switch {
 	case found.Content == Unreadable:
 		return Safe
-	case isForeign && !isAccepted && !s.Restores:
+	case isForeign && !isAccepted && !s.RestoresBackup:
 		return RefuseForeign
 	case found.Content == Empty:
 		isLost := hasLostMark || (s.WasUsed && found.IsMissing)
@@ -61,7 +61,7 @@ func EvaluateStart(s Start, found Found) Verdict {
 // evaluateEmpty returns the verdict on an empty folder. isLost is set if the folder should have contained the stack's data.
 func evaluateEmpty(s Start, isLost bool) Verdict {
 	switch {
-	case !isLost, s.Restores:
+	case !isLost, s.RestoresBackup:
 		return Safe
 	case s.MayBeEmpty: // still warn, because start_empty may be left over from an earlier change
 		return WarnEmpty

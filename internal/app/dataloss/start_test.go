@@ -19,8 +19,8 @@ func TestWhoseDataAVolumeMayStartOn(t *testing.T) {
 		return s
 	}
 	startsEmpty := func(s *Start) { s.MayBeEmpty = true }
-	restores := func(s *Start) { s.Restores = true }
-	accepts := func(text string) func(*Start) { return func(s *Start) { s.Accepts = text } }
+	restores := func(s *Start) { s.RestoresBackup = true }
+	accepts := func(text string) func(*Start) { return func(s *Start) { s.AcceptedMark = text } }
 	files := func(m Mark) Found { return Found{Content: HasFiles, Mark: m} }
 	empty := func(m Mark) Found { return Found{Content: Empty, Mark: m} }
 	missing := Found{Content: Empty, IsMissing: true}
@@ -91,7 +91,7 @@ func TestWhichMarkCountsAndWhichComesNext(t *testing.T) {
 		}
 
 		wanted := Mark{"own", 2}
-		counts := wanted.Among(found)
+		counts := wanted.NewestAmong(found)
 		if next := wanted.Next(counts); counts.String() != c.counts || next.String() != c.next {
 			t.Errorf("%v: %s counts, and %s is next; want %s and %s", c.found, counts, next, c.counts, c.next)
 		}

@@ -87,7 +87,7 @@ func (s Storage) Inspect(ctx context.Context, folder string, wanted dataloss.Mar
 		marks = append(marks, dataloss.ParseMark(strings.TrimPrefix(name, launcher.MarkPrefix)))
 	}
 	empty, err := s.Is(ctx, launcher.Empty, folder)
-	return dataloss.Found{Content: dataloss.ContentIf(!empty), Mark: wanted.Among(marks)}, err
+	return dataloss.Found{Content: dataloss.ContentIf(!empty), Mark: wanted.NewestAmong(marks)}, err
 }
 
 // Mark adds a mark to the folder of a volume. Existing marks stay.
