@@ -76,7 +76,7 @@ func stringAt(all map[string]tftypes.Value, path ...string) (text string) {
 // its launcher (the provider's wrapper around the main process) mounts, or in other stacks that it can reach over a shared network.
 func (r replica) hasData() bool {
 	settings, _ := launcher.Parse(r.Config[launcher.Key])
-	hasShares := len(settings.WrittenShares())+len(settings.Shared) > 0
+	hasShares := len(settings.WrittenShares())+len(settings.SharedVolumes) > 0
 	return app.HoldsData(r.Devices) || hasShares || r.followSettings().sharesNetwork
 }
 

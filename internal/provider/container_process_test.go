@@ -101,7 +101,7 @@ func TestUserByName(t *testing.T) {
 		w := newProcessWorld(t, "")
 		w.App().MustApply(containerApp(storing("/data"), Values{"image": "work:web:3", "user": user}))
 		c := w.ConfigOf("web")
-		if got := w.LaunchOf("web"); got.User != user || !slices.Contains(got.Derived, "HOME") {
+		if got := w.LaunchOf("web"); got.User != user || !slices.Contains(got.DerivedVars, "HOME") {
 			t.Errorf("%s: the launcher gets %+v", user, got)
 		}
 		if got := c["oci.uid"] + ":" + c["oci.gid"]; got != want {

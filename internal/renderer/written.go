@@ -47,8 +47,8 @@ func (w WrittenPaths) Apply(spec Spec) Spec {
 	}
 
 	options := &spec.Container.Options
-	options.Staged = w.ofEach(options.Staged)
-	options.Locked = w.ofEach(options.Locked)
+	options.StagedFiles = w.ofEach(options.StagedFiles)
+	options.ReadOnlyTmpfs = w.ofEach(options.ReadOnlyTmpfs)
 	return spec
 }
 

@@ -89,7 +89,7 @@ func (w Workload) writesOutside(managed []volume.Stored) bool {
 		}
 		// Network shares and volumes in shared storage are not Incus devices. They are in the settings of the launcher, which starts the program.
 		settings, _ := launcher.Parse(i.Config[launcher.Key])
-		return app.HoldsData(otherDevices) || len(settings.WrittenShares())+len(settings.Shared) > 0
+		return app.HoldsData(otherDevices) || len(settings.WrittenShares())+len(settings.SharedVolumes) > 0
 	})
 }
 

@@ -54,7 +54,7 @@ func (r *run) promote(ctx context.Context, rep *replica) error {
 	if rep.handover > 0 {
 		tags[app.KeyHandover] = rep.handover.Round(time.Millisecond).String()
 	}
-	if rep.want.Spec.Container.Options.OnFailure && r.checker.IsRestartable(ctx, &rep.next) {
+	if rep.want.Spec.Container.Options.RestartOnFailure && r.checker.IsRestartable(ctx, &rep.next) {
 		tags[app.KeyRestartable], tags[renderer.RestartKey] = "true", "true"
 	}
 	rep.pausesRestarts = r.site.Boot.Restarts && tags[renderer.RestartKey] != "false" && rep.mayReturn()

@@ -45,7 +45,7 @@ func (r *run) watchOf(ctx context.Context, rep *replica, config map[string]strin
 func (r *run) committedWatchOf(ctx context.Context, rep *replica, config map[string]string) launcher.Watch {
 	w := r.watchOf(ctx, rep, config)
 	if r.want.Watch.Restarts && r.whyNoRestart(rep.want.Spec, w) == "" {
-		w.Restart = cmp.Or(r.want.App.Lifecycle.StopTimeout, retry.StopTimeout) // the time that the program gets to stop
+		w.RestartTimeout = cmp.Or(r.want.App.Lifecycle.StopTimeout, retry.StopTimeout) // the time that the program gets to stop
 	}
 
 	for _, p := range r.want.App.Ports {

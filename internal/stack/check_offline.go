@@ -114,7 +114,7 @@ func (b appBuilder) whyCannotDrain(nodeCopy Copy) string {
 
 // whyCannotAbandon returns the reason why new instances must not start while the instances of nodeCopy still exist, or "" if they may.
 func (b appBuilder) whyCannotAbandon(nodeCopy Copy) string {
-	joinsNetwork := func(s compose.Service) bool { return s.App.Container.Options.Network.Joins != "" }
+	joinsNetwork := func(s compose.Service) bool { return s.App.Container.Options.Network.JoinedInstance != "" }
 	switch {
 	case b.Network.Uplink != "": // the stack is on an OVN overlay network
 		return "OVN gives no address to a second instance"

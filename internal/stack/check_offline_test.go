@@ -32,7 +32,7 @@ func copyOn(node string) []Copy {
 
 func TestWhenAStackMayRunBesideItsCopyOnAnOfflineNode(t *testing.T) {
 	joins := compose.Service{}
-	joins.App.Container.Options.Network.Joins = "shop-vpn"
+	joins.App.Container.Options.Network.JoinedInstance = "shop-vpn"
 	ownsShare := func(w *reader) { w.change.existingServices["shop-db"].OwnsShare = true }
 	for _, c := range []struct {
 		what string

@@ -128,7 +128,7 @@ func (s gatedService) failureBreaksPageOf(other gatedService) bool {
 	case !slices.ContainsFunc(other.pages, page.Page.IsAvailable): // a web server returns 400 and 404 even if its backend is broken
 		return false
 	// The page is that of s, or is served from the network namespace that s joins.
-	case other.Name == s.Name, other.Want.App.Name == s.Want.App.Container.Options.Network.Joins:
+	case other.Name == s.Name, other.Want.App.Name == s.Want.App.Container.Options.Network.JoinedInstance:
 		return true
 	case s.existing == nil, !slices.Contains(other.compose.Reaches, s.Name):
 		return false

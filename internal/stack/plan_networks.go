@@ -118,7 +118,7 @@ func (b appBuilder) hasSpareAddresses(s compose.Service) bool {
 // addresses, a stable name is used instead of first, so that no name depends on a particular instance.
 func (r *record) networkMember(first string, seen inventory.App) network.Member {
 	m := network.Member{App: r.Config.App.Name, Bridge: r.Summary.Bridge, Access: r.Access, Names: map[string]string{}}
-	namespaceOwner := r.Config.App.Container.Options.Network.Joins
+	namespaceOwner := r.Config.App.Container.Options.Network.JoinedInstance
 	if want := r.Config.load(); m.Addressed && want.Replicas.PerNode {
 		first = m.App
 	} else if m.Addressed {

@@ -39,7 +39,7 @@ func (s ServiceChange) whyCannotRoll() string {
 		return "only one instance can have " + s.exclusiveDevice()
 	case s.changesMounts(), s.mayChangeIDMapping():
 		return "the update changes its volumes"
-	case s.restartsDependents(), s.Want.App.Container.Options.Network.Special(): // Special: the network is set up inside the container
+	case s.restartsDependents(), s.Want.App.Container.Options.Network.NeedsSetup(): // Special: the network is set up inside the container
 		return "other services must start again after it, or share its network"
 	}
 	return ""

@@ -89,7 +89,7 @@ func (b appBuilder) checkShared(s compose.Service, image compose.Image) error {
 			`volumes = { %[1]q = { share_safe = "…" } }`, b.userVolumeName(written[0]))
 	}
 
-	for _, v := range a.Container.Options.Shared {
+	for _, v := range a.Container.Options.SharedVolumes {
 		if at := compose.HiddenBy(a, v.Path); at != "" {
 			return fmt.Errorf("on NFS, the volume at %s would hide the mount at %s. Mount one of the two elsewhere, or set %s",
 				v.Path, at, b.localVolumeSnippet(b.keyOfShared(v)))
@@ -100,7 +100,7 @@ func (b appBuilder) checkShared(s compose.Service, image compose.Image) error {
 
 // exclusiveVolumes returns the keys of the volumes in shared storage that the service writes to, except those for which share_safe allows several writers.
 func (b appBuilder) exclusiveVolumes(s compose.Service, a renderer.App) (keys []string) {
-	for _, v := range a.Container.Options.Shared {
+	for _, v := range a.Container.Options.SharedVolumes {
 		if key := b.keyOfShared(v); !v.ReadOnly && b.Input.WhyShareSafe(s.Name, key) == "" {
 			keys = append(keys, key)
 		}

@@ -92,7 +92,7 @@ func (c Change) needsNoRestart(s ServiceChange) bool {
 	keepsServing := s.movesWithoutDowntime || (!s.Plan.Has(plan.Replace, plan.Start) && (c.onlyChangesNodes(s) || !s.changesReplicas()))
 	hasSameConfig := maps.Equal(s.existing.Keys, shortDigests(s.compose.Keys))
 	// A service also restarts if it asks to after the update of another one (Follows), or if its network is set up inside the container (Special).
-	return keepsServing && hasSameConfig && !s.compose.Follows && !s.Want.App.Container.Options.Network.Special()
+	return keepsServing && hasSameConfig && !s.compose.Follows && !s.Want.App.Container.Options.Network.NeedsSetup()
 }
 
 // mayBeFrozen reports whether it is enough to freeze the service while its volumes are snapshotted, instead of stopping it. Such a snapshot is like a

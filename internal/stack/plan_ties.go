@@ -37,8 +37,8 @@ func (b appBuilder) tiesOf(s compose.Service, image compose.Image) (ties []strin
 	}
 
 	// With `network_mode: service:NAME`, one service joins the network namespace that another one lends. Both get a tie with the owner's name.
-	if network := a.Container.Options.Network; network.Joins != "" || network.Lends != "" {
-		ties = append(ties, "the network of "+cmp.Or(network.Joins, a.Name))
+	if network := a.Container.Options.Network; network.JoinedInstance != "" || network.Lends != "" {
+		ties = append(ties, "the network of "+cmp.Or(network.JoinedInstance, a.Name))
 	}
 	return ties
 }

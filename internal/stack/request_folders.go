@@ -35,7 +35,7 @@ func (f facts) planShared(wants []plan.Request, remounts []remount) deploy.Share
 	}
 
 	arrives := func(s ServiceChange) bool {
-		return len(s.Want.App.Container.Options.Shared) > 0 && (s.Plan.Has(plan.Create) || s.leavesNode())
+		return len(s.Want.App.Container.Options.SharedVolumes) > 0 && (s.Plan.Has(plan.Create) || s.leavesNode())
 	}
 	shared.Arrives = f.change.priorState == nil || slices.ContainsFunc(f.change.Services, arrives)
 	shared.Starts = f.change.priorState == nil || f.change.GetsInstances() || f.change.Repairs() || f.change.usesRestorePoint()
@@ -53,7 +53,7 @@ func (f facts) sharedVolumes(wants []plan.Request, remounts []remount) (all []de
 		v.Start.AcceptedMark = f.builder.Storage[key].Accepts
 
 		for _, want := range wants {
-			for _, mount := range want.App.Container.Options.Shared {
+			for _, mount := range want.App.Container.Options.SharedVolumes {
 				if mount.Folder != v.Folder {
 					continue
 				}
@@ -133,10 +133,10 @@ func (f facts) newFolders(wants []plan.Request, volumes []deploy.SharedVolume) (
 	var present []string
 	for _, s := range f.deployed.services {
 		config, _ := s.Config()
-		present = append(present, mapSlice(config.App.Container.Options.Shared, launcher.SharedVolume.Source)...)
+		present = append(present, mapSlice(config.App.Container.Options.SharedVolumes, launcher.SharedVolume.Source)...)
 	}
 	for _, want := range wants {
-		for _, v := range want.App.Container.Options.Shared {
+		for _, v := range want.App.Container.Options.SharedVolumes {
 			if v.Subpath != "" && (slices.Contains(all, v.Folder) || !slices.Contains(present, v.Source())) {
 				all = append(all, v.Source())
 			}

@@ -107,7 +107,7 @@ func TestWhichSharedFolderAnApplyCreates(t *testing.T) {
 		{"a part that has had data", dataloss.Start{WasUsed: true}, "/old", nil},
 	} {
 		mounting := func(subpath string) (want plan.Request) {
-			want.App.Container.Options.Shared = []launcher.SharedVolume{{Folder: "/mnt/a", Subpath: subpath}}
+			want.App.Container.Options.SharedVolumes = []launcher.SharedVolume{{Folder: "/mnt/a", Subpath: subpath}}
 			return want
 		}
 		var f facts

@@ -27,7 +27,7 @@ func TestRemountsOfAnEdit(t *testing.T) {
 		return a
 	}
 	shared := folder("/mnt/web-data")
-	shared.Container.Options.Shared = []launcher.SharedVolume{{Folder: "/mnt/web-data", Path: "/data"}}
+	shared.Container.Options.SharedVolumes = []launcher.SharedVolume{{Folder: "/mnt/web-data", Path: "/data"}}
 	for name, c := range map[string]struct {
 		edit mountEdit
 		want string

@@ -35,11 +35,11 @@ func sharedFoldersIn(stack string, local []string, history plan.History, now Ser
 	recordUse(nil, history.SharedPaths())
 	recordUse(local, nil)
 	for _, b := range history.Builds {
-		recordUse(nil, launcher.Options{Shared: b.Shared}.SharedFolders())
+		recordUse(nil, launcher.Options{SharedVolumes: b.Shared}.SharedFolders())
 	}
 	for _, b := range history.Builds {
 		if !b.Removed {
-			recordUse(slices.Collect(maps.Values(b.Mounts)), launcher.Options{Shared: b.Shared}.SharedFolders())
+			recordUse(slices.Collect(maps.Values(b.Mounts)), launcher.Options{SharedVolumes: b.Shared}.SharedFolders())
 		}
 	}
 	for _, s := range now.Sorted() {
@@ -58,7 +58,7 @@ func (l location) sharedPath() string { return path.Join(l.networkShare, l.folde
 
 // sharedLocation is the inverse of location.sharedPath.
 func sharedLocation(source string) location {
-	if _, isNFS := launcher.Export(source); isNFS {
+	if _, isNFS := launcher.NFSShareOf(source); isNFS {
 		return location{networkShare: source, folder: "/", inSharedStorage: true}
 	}
 	return location{folder: source, inSharedStorage: true}
@@ -76,7 +76,7 @@ func storageChanges(a renderer.App, last map[string]string) (all []remount) {
 			add(v.Path, sharedLocation(last[v.Common.Key]+v.Subpath))
 		}
 	}
-	for _, v := range a.Container.Options.Shared {
+	for _, v := range a.Container.Options.SharedVolumes {
 		switch folder, wasUsed := last[v.Key()]; {
 		case !wasUsed, folder == v.Folder: // a new volume, or the same folder as before
 		case folder != "": // from another folder in shared storage

@@ -103,7 +103,7 @@ func (b appBuilder) newRecord(s compose.Service, order int, image compose.Image,
 	r.Summary.OwnsShare = r.Summary.OwnsShare || len(b.exclusiveVolumes(s, want.App)) > 0
 	r.Summary.Shared = want.App.Container.Options.SharedFolders()
 	r.Summary.SharedNamed = map[string]string{}
-	for _, v := range want.App.Container.Options.Shared {
+	for _, v := range want.App.Container.Options.SharedVolumes {
 		if named := b.Project.Volume(b.keyOfShared(v)).Named; named != "" {
 			r.Summary.SharedNamed[named] = v.Folder
 		}

@@ -15,10 +15,10 @@ import (
 const (
 	// BeaconType is the EtherType of a beacon, which is reserved for local use.
 	BeaconType = 0x88b5
-	// BeaconPause is the interval between two beacons.
-	BeaconPause = time.Second
+	// BeaconInterval is the interval between two beacons.
+	BeaconInterval = time.Second
 	// BeaconLife is how long a received beacon stays valid.
-	BeaconLife = 3 * BeaconPause
+	BeaconLife = 3 * BeaconInterval
 )
 
 // beaconMagic is the first four bytes of every beacon.

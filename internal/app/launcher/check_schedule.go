@@ -44,8 +44,8 @@ func (w Watch) Schedule() CheckSchedule {
 	return schedule
 }
 
-// Within returns a copy of the schedule in which no delay is longer than limit.
-func (t CheckSchedule) Within(limit time.Duration) CheckSchedule {
+// CappedAt returns a copy of the schedule in which no delay is longer than limit.
+func (t CheckSchedule) CappedAt(limit time.Duration) CheckSchedule {
 	return CheckSchedule{Earliest: min(t.Earliest, limit), Latest: min(t.Latest, limit), Gap: min(t.Gap, limit), Timeout: t.Timeout}
 }
 

@@ -62,9 +62,9 @@ func (t *Tracker) Status() Status {
 	return Starting
 }
 
-// Pause returns the time to wait before the next check. An instance that isn't healthy is checked more often at first, and the time grows toward
+// NextCheckDelay returns the time to wait before the next check. An instance that isn't healthy is checked more often at first, and the time grows toward
 // w.Interval the longer its checks keep failing.
-func (t *Tracker) Pause(w Watch) time.Duration {
+func (t *Tracker) NextCheckDelay(w Watch) time.Duration {
 	shortest := defaultStartInterval
 	switch status := t.Status(); {
 	case status == Healthy:
@@ -101,7 +101,7 @@ func (t *Tracker) Record(w Watch, passed bool, elapsed time.Duration) {
 func (t *Tracker) NeedsRestart(w Watch) bool {
 	hasBeenHealthy := t.hasPassed || t.WasSick
 	unhealthyLongEnough := t.isUnhealthy && t.failingFor >= unhealthyRestartDelay
-	restartsAreEnabled := w.Restart > 0
+	restartsAreEnabled := w.RestartTimeout > 0
 	return restartsAreEnabled && hasBeenHealthy && unhealthyLongEnough
 }
 

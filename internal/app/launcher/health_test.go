@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-var everyTen = Watch{Interval: 10 * time.Second, Retries: 3, StartPeriod: time.Minute, Restart: time.Minute}
+var everyTen = Watch{Interval: 10 * time.Second, Retries: 3, StartPeriod: time.Minute, RestartTimeout: time.Minute}
 
 func TestOnlyAServiceThatHasFallenSickIsRestarted(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -33,7 +33,7 @@ func TestOnlyAServiceThatHasFallenSickIsRestarted(t *testing.T) {
 				tracker = Tracker{WasSick: Backoff{}.After(time.Now()).IsSick}
 				continue
 			}
-			tracker.Record(everyTen, result == '+', tracker.Pause(everyTen))
+			tracker.Record(everyTen, result == '+', tracker.NextCheckDelay(everyTen))
 		}
 		if got, restarts := tracker.Status(), tracker.NeedsRestart(everyTen); got != c.want || restarts != c.restarts {
 			t.Errorf("%s: it is %s, restarts: %t", name, got, restarts)

@@ -9,9 +9,9 @@ import (
 // For some settings, the launcher stays process 1 of the container and runs the image's program as its child. This file inspects the program's
 // command to find the exceptions: an init system that has to be process 1 itself, and a command that must not be process 1.
 
-// Restartable is a file that the launcher creates if a service has `restart: on-failure` and Incus should restart it when it exits. Releases up to
+// RestartableFile is a file that the launcher creates if a service has `restart: on-failure` and Incus should restart it when it exits. Releases up to
 // commit 27526c9d create the file only if the image has its own init system, hence the file name.
-const Restartable = Folder + "/own-init"
+const RestartableFile = Folder + "/own-init"
 
 // Completed is the process name that the launcher takes, as process 1, after its program has exited with status 0. A hook on the server sees the name
 // and stops the instance, so that Incus doesn't restart it.

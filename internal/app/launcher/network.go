@@ -5,24 +5,24 @@ package launcher
 type Network struct {
 	// LAN is set if the service has its own interface on the local network.
 	LAN *LAN `json:"home,omitempty"`
-	// Local lists the loopback ports that are forwarded to other services.
-	Local []LocalPort `json:"local,omitempty"`
+	// LocalPorts lists the loopback ports that are forwarded to other services.
+	LocalPorts []LocalPort `json:"local,omitempty"`
 	// Lends is set if other services join this service's network namespace.
 	Lends NetworkSharing `json:"lends,omitempty"`
-	// Joins is the name of the instance whose network namespace this service joins.
-	Joins string `json:"joins,omitempty"`
-	// Return is a socket that a proxy device forwards to the LenderSocket of the joined instance. Unlike LenderSocket itself, it still works after
+	// JoinedInstance is the name of the instance whose network namespace this service joins.
+	JoinedInstance string `json:"joins,omitempty"`
+	// LenderProxy is a socket that a proxy device forwards to the LenderSocket of the joined instance. Unlike LenderSocket itself, it still works after
 	// the lender has restarted with a new network namespace.
-	Return string `json:"return,omitempty"`
+	LenderProxy string `json:"return,omitempty"`
 }
 
-// Special reports whether the launcher has to set up the service's network. Such a service can't start without the launcher, and may have to wait for
+// NeedsSetup reports whether the launcher has to set up the service's network. Such a service can't start without the launcher, and may have to wait for
 // its network.
-func (n Network) Special() bool {
-	return n.LAN != nil || len(n.Local) > 0 || n.Lends != "" || n.Joins != ""
+func (n Network) NeedsSetup() bool {
+	return n.LAN != nil || len(n.LocalPorts) > 0 || n.Lends != "" || n.JoinedInstance != ""
 }
 
-// WaitsForNetwork is the content of the file Waiting while the launcher waits for the network.
+// WaitsForNetwork is the content of the file WaitingFile while the launcher waits for the network.
 const WaitsForNetwork = "network\n"
 
 // LANDevice is the name of both the Incus device and the network interface on the local network.

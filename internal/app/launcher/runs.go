@@ -49,7 +49,7 @@ func ParseRun(file string) (Run, bool) {
 	return Run{File: file, Start: time.Unix(seconds, 0).UTC(), Generation: generation, Version: match[3]}, true
 }
 
-// Mark returns the heading that is printed before the output of the run.
-func (r Run) Mark() string {
+// Heading returns the heading that is printed before the output of the run.
+func (r Run) Heading() string {
 	return fmt.Sprintf("--- %s UTC: start of %s (generation %d)", r.Start.Format(time.DateTime), r.Version, r.Generation)
 }

@@ -18,8 +18,8 @@ const (
 	Path = "/.launcher"
 	// Folder holds the launcher's runtime state. It is in memory, so it is empty after each start.
 	Folder = "/dev/.launcher"
-	// Waiting is a file that exists while the launcher delays the start of the program. Its content tells what the launcher is waiting for.
-	Waiting = Folder + "/waiting"
+	// WaitingFile is a file that exists while the launcher delays the start of the program. Its content tells what the launcher is waiting for.
+	WaitingFile = Folder + "/waiting"
 	// Staging is the folder below which the provider writes the files of Options.Staged.
 	Staging = "/.launcher-files"
 )
@@ -44,23 +44,23 @@ type Settings struct {
 	Dir     string   `json:"dir,omitempty"`
 	// Variables holds the environment variables that Incus can't pass: empty ones, those with a line break, and the image's HOME.
 	Variables map[string]string `json:"variables,omitempty"`
-	// Derived lists which of HOME, HOSTNAME and TERM the launcher has to set, because neither the image nor the user sets them.
-	Derived  []string `json:"derived,omitempty"`
-	Hosts    []string `json:"hosts,omitempty"`     // additional lines for /etc/hosts
-	ReadOnly []string `json:"read_only,omitempty"` // paths of the files to make read-only
-	Init     bool     `json:"init,omitempty"`      // the launcher stays process 1, forwards signals, and reaps orphans
-	Daemon   bool     `json:"daemon,omitempty"`    // with Init: the program may move itself to the background
+	// DerivedVars lists which of HOME, HOSTNAME and TERM the launcher has to set, because neither the image nor the user sets them.
+	DerivedVars []string `json:"derived,omitempty"`
+	Hosts       []string `json:"hosts,omitempty"`     // additional lines for /etc/hosts
+	ReadOnly    []string `json:"read_only,omitempty"` // paths of the files to make read-only
+	Init        bool     `json:"init,omitempty"`      // the launcher stays process 1, forwards signals, and reaps orphans
+	Daemon      bool     `json:"daemon,omitempty"`    // with Init: the program may move itself to the background
 
-	// StopSignal is the signal that stops the program. It is set in two cases: with OnFailure, so that an exit after this signal causes no
+	// StopSignal is the signal that stops the program. It is set in two cases: with RestartOnFailure, so that an exit after this signal causes no
 	// restart, and for a service that joins another service's network and that Incus restarts, so that the launcher can restart it cleanly.
 	StopSignal string `json:"stop_signal,omitempty"`
 	// StopSeconds is how long the program may take to exit after StopSignal. It is set with Network.Joins.
 	StopSeconds int `json:"stop_seconds,omitempty"`
 
-	// Bridge is the server's address on the bridge that eth0 is attached to. It is set with Network.LAN.
-	Bridge string `json:"bridge,omitempty"`
-	// Server lists the server's own addresses, which the instance can reach only through the bridge. It is set with Network.LAN.
-	Server []string `json:"server,omitempty"`
+	// BridgeAddress is the server's address on the bridge that eth0 is attached to. It is set with Network.LAN.
+	BridgeAddress string `json:"bridge,omitempty"`
+	// ServerAddrs lists the server's own addresses, which the instance can reach only through the bridge. It is set with Network.LAN.
+	ServerAddrs []string `json:"server,omitempty"`
 	// DockerDNS puts Docker's name server address 127.0.0.11 into /etc/resolv.conf. Releases up to commit bb7b1b59 used the bridge's address instead.
 	DockerDNS bool `json:"docker_dns,omitempty"`
 	// FormerDNS lists the bridge addresses that the service had as its name server under those releases. The service may have stored one of them, so
@@ -70,11 +70,11 @@ type Settings struct {
 	AwaitsAddress bool `json:"awaits_address,omitempty"`
 	// AwaitsDevices makes the launcher wait for the devices that have the tag AwaitedKey.
 	AwaitsDevices bool `json:"awaits_devices,omitempty"`
-	// Check is the health check command that must pass before other services may join the network. It is set with LendsWhenHealthy.
-	Check []string `json:"check,omitempty"`
+	// JoinCheck is the health check command that must pass before other services may join the network. It is set with LendsWhenHealthy.
+	JoinCheck []string `json:"check,omitempty"`
 
-	// Watched starts the watcher, which runs the checks in the instance's Watch and trims its log. The next three fields configure the watcher.
-	Watched bool `json:"watched,omitempty"`
+	// HasWatcher starts the watcher, which runs the checks in the instance's Watch and trims its log. The next three fields configure the watcher.
+	HasWatcher bool `json:"watched,omitempty"`
 	// Healthcheck is the health check command from the Compose file. It may contain a secret, so it is stored here and not in a tag.
 	Healthcheck []string `json:"healthcheck,omitempty"`
 	// HaltSignal is the signal with which Incus stops the program. The watcher sends it to restart an unhealthy program.
@@ -98,24 +98,24 @@ type Settings struct {
 // Options are the user's settings that Incus can't provide, so that the launcher has to implement them.
 type Options struct {
 	Groups          []string `json:"groups,omitempty"`  // additional groups, by name or ID
-	Dropped         uint64   `json:"dropped,omitempty"` // bit mask of the capabilities that no process may have
+	DroppedCaps     uint64   `json:"dropped,omitempty"` // bit mask of the capabilities that no process may have
 	NoNewPrivileges bool     `json:"no_new_privileges,omitempty"`
 	Umask           *int     `json:"umask,omitempty"`
 	Stdin           bool     `json:"stdin,omitempty"` // connect standard input to the console instead of leaving it empty
 	Unset           []string `json:"unset,omitempty"` // environment variables to remove, in case the image sets them
-	// OnFailure restarts the instance unless the program exits with status 0. Incus alone can't distinguish success from failure.
-	OnFailure bool   `json:"on_failure,omitempty"`
-	PostStart []Hook `json:"post_start,omitempty"`
-	PreStop   []Hook `json:"pre_stop,omitempty"`
+	// RestartOnFailure restarts the instance unless the program exits with status 0. Incus alone can't distinguish success from failure.
+	RestartOnFailure bool   `json:"on_failure,omitempty"`
+	PostStart        []Hook `json:"post_start,omitempty"`
+	PreStop          []Hook `json:"pre_stop,omitempty"`
 	// Shares lists the NFS and SMB mounts, sorted by path.
 	Shares []Share `json:"shares,omitempty"`
-	// Shared lists the volumes that are in shared storage.
-	Shared []SharedVolume `json:"shared,omitempty"`
-	// Staged lists the files whose destination is on a tmpfs, a share or a folder of the server. The provider writes them below Staging, and the
+	// SharedVolumes lists the volumes that are in shared storage.
+	SharedVolumes []SharedVolume `json:"shared,omitempty"`
+	// StagedFiles lists the files whose destination is on a tmpfs, a share or a folder of the server. The provider writes them below Staging, and the
 	// launcher puts them in place.
-	Staged []string `json:"staged,omitempty"`
-	// Locked lists the tmpfs mounts that the launcher makes read-only, because Incus 7.0 can't mount a read-only tmpfs.
-	Locked []string `json:"locked,omitempty"`
+	StagedFiles []string `json:"staged,omitempty"`
+	// ReadOnlyTmpfs lists the tmpfs mounts that the launcher makes read-only, because Incus 7.0 can't mount a read-only tmpfs.
+	ReadOnlyTmpfs []string `json:"locked,omitempty"`
 	// Templates makes the provider expand Docker Swarm's placeholders in the environment variables and in Hostname.
 	Templates bool   `json:"templates,omitempty"`
 	Hostname  string `json:"hostname,omitempty"`

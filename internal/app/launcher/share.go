@@ -28,7 +28,7 @@ const (
 // IsShareKind reports whether kind is a valid value of Share.Kind.
 func IsShareKind(kind string) bool { return slices.Contains([]string{NFS, NFS4, CIFS, SMB3}, kind) }
 
-// WaitsForShare is written to the file Waiting while a share is not mounted yet, followed by the name of that share.
+// WaitsForShare is written to the file WaitingFile while a share is not mounted yet, followed by the name of that share.
 const WaitsForShare = "share "
 
 // IsNFS reports whether the share uses NFS. Files on NFS have their own owners, whereas with SMB the mount options determine the owner.

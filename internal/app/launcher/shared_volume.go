@@ -26,7 +26,7 @@ func (v SharedVolume) Source() string { return v.Folder + v.Subpath }
 
 // SharedFolders returns the Folder of each shared volume.
 func (o Options) SharedFolders() (all []string) {
-	for _, v := range o.Shared {
+	for _, v := range o.SharedVolumes {
 		all = append(all, v.Folder)
 	}
 	return all
@@ -38,9 +38,9 @@ func SharedFoldersOf(config map[string]string) []string {
 	return settings.SharedFolders()
 }
 
-// Export returns the NFS share for a folder in shared storage, such as "nas:/export/shop". It returns false if folder is a local path on the nodes.
+// NFSShareOf returns the NFS share for a folder in shared storage, such as "nas:/export/shop". It returns false if folder is a local path on the nodes.
 // The share uses NFS 4.1, because version 3 would need an additional program on the server for file locks.
-func Export(folder string) (Share, bool) {
+func NFSShareOf(folder string) (Share, bool) {
 	host, _, hasHost := strings.Cut(folder, ":/")
 	share := Share{Kind: NFS, Host: strings.Trim(host, "[]"), Device: folder, Options: []string{"nfsvers=4.1"}}
 	return share, hasHost && !path.IsAbs(folder)

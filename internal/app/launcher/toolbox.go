@@ -57,7 +57,7 @@ type Progress struct {
 	UnlinkedBytes int64 `json:"unlinked_bytes,omitempty"`
 
 	// These fields concern user and group IDs that are beyond the container's ID range.
-	Beyond      int64    `json:"beyond,omitempty"`       // number of entries whose copy has lost such an ID
-	BeyondNames []string `json:"beyond_names,omitempty"` // names of the first few of these entries
-	Unreadable  string   `json:"unreadable,omitempty"`   // the entry at which Copy failed, because only such an ID may read it
+	UnmappedCount int64    `json:"beyond,omitempty"`       // number of entries whose copy has lost such an ID
+	UnmappedNames []string `json:"beyond_names,omitempty"` // names of the first few of these entries
+	Unreadable    string   `json:"unreadable,omitempty"`   // the entry at which Copy failed, because only such an ID may read it
 }

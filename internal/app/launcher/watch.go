@@ -24,8 +24,8 @@ type Watch struct {
 	// The remaining fields are set only once the instance's rollout is committed. Before that, the health gate has to observe the instance without
 	// restarts or handovers that could hide a failure.
 
-	// Restart enables the restart of an unhealthy program, and is the time that the program gets to exit. 0 disables restarts.
-	Restart time.Duration `json:"restart,omitempty"`
+	// RestartTimeout enables the restart of an unhealthy program, and is the time that the program gets to exit. 0 disables restarts.
+	RestartTimeout time.Duration `json:"restart,omitempty"`
 	// Ports lists the published ports. While the instance is not ready, it hands connections to these ports over to another replica.
 	Ports []Ports `json:"ports,omitempty"`
 }
@@ -35,7 +35,7 @@ type Probe struct {
 	Command []string `json:"command,omitempty"`
 	// Healthcheck selects the command in Settings.Healthcheck, which may contain a secret and so can't be stored in this tag.
 	Healthcheck bool     `json:"healthcheck,omitempty"`
-	Listens     int      `json:"listens,omitempty"` // a TCP port that must be open
+	TCPPort     int      `json:"listens,omitempty"` // a TCP port that must be open
 	Get         *HTTPGet `json:"get,omitempty"`
 }
 

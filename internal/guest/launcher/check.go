@@ -51,8 +51,8 @@ func runProbe(s launcher.Settings, w launcher.Watch, p launcher.Probe) checkResu
 	switch {
 	case p.Get != nil:
 		return runWithTimeout(w.Timeout, func(ctx context.Context) checkResult { return resultOf(probeHTTP(ctx, ownAddresses(), *p.Get)) })
-	case p.Listens != 0: // a TCP port that must be open
-		return runWithTimeout(w.Timeout, func(ctx context.Context) checkResult { return resultOf(probeTCP(ctx, ownAddresses(), p.Listens)) })
+	case p.TCPPort != 0: // a TCP port that must be open
+		return runWithTimeout(w.Timeout, func(ctx context.Context) checkResult { return resultOf(probeTCP(ctx, ownAddresses(), p.TCPPort)) })
 	case p.Healthcheck: // the Compose file's command, which is stored in the settings because it may contain a secret
 		command = s.Healthcheck
 	}

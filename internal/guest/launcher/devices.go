@@ -43,9 +43,9 @@ func awaitDevices() error {
 		fmt.Fprintf(os.Stderr, "launcher: waiting for the device %s\n", missing)
 	}
 
-	defer os.RemoveAll(launcher.Waiting)
+	defer os.RemoveAll(launcher.WaitingFile)
 	for began := time.Now(); missing != ""; missing = missingDevice() {
-		_ = os.WriteFile(launcher.Waiting, []byte(launcher.WaitsForDevice+missing), 0o644)
+		_ = os.WriteFile(launcher.WaitingFile, []byte(launcher.WaitsForDevice+missing), 0o644)
 		if claimRescan(time.Since(began)) {
 			warnOnError("restart the container", unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART))
 			began = time.Now()

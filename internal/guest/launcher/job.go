@@ -24,14 +24,14 @@ var jobLock = -1
 // instead of the launcher.
 func hasStopHook() bool { return os.Getpid() == 1 }
 
-// askForRestarts takes the lock, and creates launcher.Restartable to signal that Incus should restart the container when it exits.
+// askForRestarts takes the lock, and creates launcher.RestartableFile to signal that Incus should restart the container when it exits.
 func askForRestarts() (err error) {
 	// The lock is on the file of the container's PID namespace.
 	jobLock, err = unix.Open("/proc/self/ns/pid", unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err == nil {
 		err = unix.Flock(jobLock, unix.LOCK_EX)
 	}
-	return errors.Join(err, os.WriteFile(launcher.Restartable, []byte("true\n"), 0o644))
+	return errors.Join(err, os.WriteFile(launcher.RestartableFile, []byte("true\n"), 0o644))
 }
 
 // completeJob kills the remaining processes and asks the hook to stop the container. It returns when the launcher can exit without causing a restart: when

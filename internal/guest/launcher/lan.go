@@ -39,7 +39,7 @@ func joinLAN(s launcher.Settings) error {
 		return err
 	}
 
-	bridgeGateway, _ := netip.ParseAddr(s.Bridge)
+	bridgeGateway, _ := netip.ParseAddr(s.BridgeAddress)
 	stack := interfaceOf("eth0", bridgeGateway)
 	lan := interfaceOf(launcher.LANDevice, router)
 	if !stack.address.IsValid() {
@@ -51,7 +51,7 @@ func joinLAN(s launcher.Settings) error {
 	for _, private := range []string{"10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"} {
 		errs = append(errs, stack.addRoute(unix.RT_TABLE_MAIN, netip.MustParsePrefix(private), bridgeGateway))
 	}
-	for _, text := range s.Server { // the server's own addresses, which a macvlan interface can't reach because the server is its parent
+	for _, text := range s.ServerAddrs { // the server's own addresses, which a macvlan interface can't reach because the server is its parent
 		serverAddress, _ := netip.ParseAddr(text)
 		errs = append(errs, stack.addRoute(unix.RT_TABLE_MAIN, netip.PrefixFrom(serverAddress, serverAddress.BitLen()), bridgeGateway))
 	}

@@ -110,12 +110,12 @@ func start(s launcher.Settings) error {
 		awaitStop()
 	}
 
-	_ = os.Mkdir(launcher.Folder, 0o755) // fails unless the launcher runs as root
-	if s.OnFailure && hasStopHook() {    // Compose's `restart: on-failure`
+	_ = os.Mkdir(launcher.Folder, 0o755)     // fails unless the launcher runs as root
+	if s.RestartOnFailure && hasStopHook() { // Compose's `restart: on-failure`
 		warnOnError("ask Incus for restarts", askForRestarts())
 	}
 	mountErr := mountNestedDisks() // must come before the first health check
-	if s.Watched {
+	if s.HasWatcher {
 		warnOnError("start the health checks", startWatcher())
 	}
 
@@ -135,10 +135,10 @@ func start(s launcher.Settings) error {
 		return err
 	}
 
-	if err := seedSharedVolumes(s.Shared); err != nil {
+	if err := seedSharedVolumes(s.SharedVolumes); err != nil {
 		return err
 	}
-	if err := placeStagedFiles(s.Staged); err != nil {
+	if err := placeStagedFiles(s.StagedFiles); err != nil {
 		return err
 	}
 	if len(s.Docker.Paths) > 0 {
@@ -146,7 +146,7 @@ func start(s launcher.Settings) error {
 			return err
 		}
 	}
-	for _, folder := range s.Locked {
+	for _, folder := range s.ReadOnlyTmpfs {
 		warnOnError("make "+folder+" read-only", remount(folder, unix.MS_RDONLY))
 	}
 	if !s.Stdin {
@@ -158,9 +158,9 @@ func start(s launcher.Settings) error {
 	_ = os.WriteFile(preparedFile, nil, 0o644)
 	// A command that drops capabilities must not be process 1, or every later `incus exec` would lack them too.
 	s.Init = s.Init || (os.Getpid() == 1 && launcher.DropsCapabilities(s.Command, lookupIn(s.Dir)))
-	switch staysParent := s.OnFailure || s.Init; {
+	switch staysParent := s.RestartOnFailure || s.Init; {
 	case staysParent && launcher.NeedsProcess1(s.Command, lookupIn(s.Dir)): // the image's init system must be process 1
-	case s.OnFailure:
+	case s.RestartOnFailure:
 		return restartOnFailure(append([]string{launcher.Path, launcher.Exec}, s.Command...), s.StopSignal)
 	case s.Daemon:
 		return execCommand(s, append([]string{launcher.Path, daemonInitCommand}, s.Command...))

@@ -12,14 +12,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// LXC 6.0 can't mount a disk below an ID-mapped mount. The provider therefore mounts such a disk in the folder launcher.Nested, under a name that encodes
+// LXC 6.0 can't mount a disk below an ID-mapped mount. The provider therefore mounts such a disk in the folder launcher.NestedFolder, under a name that encodes
 // the intended path, and this file mounts it from there.
 
-// mountNestedDisks bind-mounts each disk in launcher.Nested at its intended path.
+// mountNestedDisks bind-mounts each disk in launcher.NestedFolder at its intended path.
 func mountNestedDisks() error {
-	entries, _ := os.ReadDir(launcher.Nested) // most instances don't have this folder
-	for _, entry := range entries {           // sorted by name, so a mount comes before the mounts below it
-		source := path.Join(launcher.Nested, entry.Name())
+	entries, _ := os.ReadDir(launcher.NestedFolder) // most instances don't have this folder
+	for _, entry := range entries {                 // sorted by name, so a mount comes before the mounts below it
+		source := path.Join(launcher.NestedFolder, entry.Name())
 		if !isMountPoint(source) { // an optional disk is missing
 			continue
 		}

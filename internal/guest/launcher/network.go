@@ -22,13 +22,13 @@ func prepareNetwork(s launcher.Settings) error {
 	if s.AwaitsAddress {
 		awaitAddress()
 	}
-	if !s.Network.Special() { // no network_mode: only eth0 on the bridge
+	if !s.Network.NeedsSetup() { // no network_mode: only eth0 on the bridge
 		announceAddress("eth0")
 		return writeNameFiles(s)
 	}
 
-	_ = os.WriteFile(launcher.Waiting, []byte(launcher.WaitsForNetwork), 0o644)
-	defer os.RemoveAll(launcher.Waiting)
+	_ = os.WriteFile(launcher.WaitingFile, []byte(launcher.WaitsForNetwork), 0o644)
+	defer os.RemoveAll(launcher.WaitingFile)
 
 	if _, err := net.InterfaceByName(launcher.LANDevice); err != nil { // a sandbox copy of the service, for example, has no LAN interface
 		s.Network.LAN = nil
@@ -38,7 +38,7 @@ func prepareNetwork(s launcher.Settings) error {
 			return err
 		}
 	}
-	if s.Network.Joins == "" { // a service that joins another service's network gets that service's files instead
+	if s.Network.JoinedInstance == "" { // a service that joins another service's network gets that service's files instead
 		if err := writeNameFiles(s); err != nil {
 			return err
 		}

@@ -22,8 +22,8 @@ const networkHelperCommand = "network"
 
 // startNetworkHelper starts the network helper if the service needs it, and blocks until the helper signals that the program may start.
 func startNetworkHelper(n launcher.Network) error {
-	sharesNamespace := n.Lends != "" || n.Joins != "" // as its owner, or by joining it
-	if len(n.Local) == 0 && !sharesNamespace {
+	sharesNamespace := n.Lends != "" || n.JoinedInstance != "" // as its owner, or by joining it
+	if len(n.LocalPorts) == 0 && !sharesNamespace {
 		return nil
 	}
 
@@ -50,16 +50,16 @@ func startNetworkHelper(n launcher.Network) error {
 // runNetworkHelper is the main function of the network helper. It prints a newline when the program may start, and returns only after an error.
 func runNetworkHelper(s launcher.Settings) error {
 	ready := func() { fmt.Println() }
-	if s.Network.Joins != "" {
+	if s.Network.JoinedInstance != "" {
 		return followOwner(s, ready)
 	}
 
-	for _, ports := range s.Network.Local {
+	for _, ports := range s.Network.LocalPorts {
 		startRelay(ports)
 	}
 	ready()
 	if s.Network.Lends != "" {
-		return serveJoiners(s.Check)
+		return serveJoiners(s.JoinCheck)
 	}
 	// Keep the process alive for the goroutines of the relays.
 	for {

@@ -34,7 +34,7 @@ func execCommand(s launcher.Settings, command []string) error {
 	}
 
 	if os.Getpid() == 1 && account.UID != 0 {
-		s.Dropped &^= switchUserCapabilities // Dropped is the bit mask of the capabilities to drop
+		s.DroppedCaps &^= switchUserCapabilities // Dropped is the bit mask of the capabilities to drop
 	}
 	if s.Dir != "" {
 		err = os.Chdir(s.Dir)
@@ -74,13 +74,13 @@ func resolveAndRun(command []string, run func(path string, command []string) err
 // the image nor the user sets, and that the launcher therefore derives as Docker would.
 func setVariables(s launcher.Settings, a *launcher.Account) error {
 	errs := []error{os.Unsetenv(launcher.Variable)}
-	if slices.Contains(s.Derived, "HOME") {
+	if slices.Contains(s.DerivedVars, "HOME") {
 		errs = append(errs, os.Setenv("HOME", cmp.Or(a.Home, "/")))
 	}
-	if name, err := os.Hostname(); err == nil && slices.Contains(s.Derived, "HOSTNAME") {
+	if name, err := os.Hostname(); err == nil && slices.Contains(s.DerivedVars, "HOSTNAME") {
 		errs = append(errs, os.Setenv("HOSTNAME", name))
 	}
-	if _, err := unix.IoctlGetTermios(unix.Stdin, unix.TCGETS); err != nil && slices.Contains(s.Derived, "TERM") { // standard input is no terminal
+	if _, err := unix.IoctlGetTermios(unix.Stdin, unix.TCGETS); err != nil && slices.Contains(s.DerivedVars, "TERM") { // standard input is no terminal
 		errs = append(errs, os.Unsetenv("TERM"))
 	}
 
@@ -97,7 +97,7 @@ func setVariables(s launcher.Settings, a *launcher.Account) error {
 func applyRestrictions(o launcher.Options) error {
 	syscall.Umask(*cmp.Or(o.Umask, new(0o022)))
 	for n := range uintptr(64) { // each bit of the capability mask
-		if has, _ := unix.PrctlRetInt(unix.PR_CAPBSET_READ, n, 0, 0, 0); has != 1 || o.Dropped&(1<<n) == 0 {
+		if has, _ := unix.PrctlRetInt(unix.PR_CAPBSET_READ, n, 0, 0, 0); has != 1 || o.DroppedCaps&(1<<n) == 0 {
 			continue
 		}
 		if err := unix.Prctl(unix.PR_CAPBSET_DROP, n, 0, 0, 0); err != nil {

@@ -49,7 +49,7 @@ func (w *watcher) exchangeBeacons() {
 		<-w.beaconChanged
 	}
 	for !addressOf("eth0").IsValid() {
-		time.Sleep(launcher.BeaconPause)
+		time.Sleep(launcher.BeaconInterval)
 	}
 
 	r := &replica{eth0: interfaceOf("eth0", defaultGateway("eth0")), siblings: map[netip.Addr]sibling{}, lastReset: time.Now()}
@@ -60,7 +60,7 @@ func (w *watcher) exchangeBeacons() {
 	received := make(chan sibling)
 	go r.receiveBeacons(received)
 
-	ticks := time.Tick(launcher.BeaconPause)
+	ticks := time.Tick(launcher.BeaconInterval)
 	for shouldSend := true; ; {
 		watch, status := w.watchAndStatus()
 		r.updateRules(watch, status.IsReady())

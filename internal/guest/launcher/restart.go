@@ -31,8 +31,8 @@ func delayCrashLoop() {
 	}
 
 	fmt.Fprintln(os.Stderr, launcher.PauseNotice+wait.Round(time.Second).String())
-	_ = os.WriteFile(launcher.Waiting, []byte("waiting\n"), 0o644)
-	defer os.RemoveAll(launcher.Waiting)
+	_ = os.WriteFile(launcher.WaitingFile, []byte("waiting\n"), 0o644)
+	defer os.RemoveAll(launcher.WaitingFile)
 	sleepUnlessStopped(wait)
 }
 

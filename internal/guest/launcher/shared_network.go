@@ -107,10 +107,10 @@ func dialOwner(socket string) *ownerConn {
 // When the owner stops, Incus removes the network devices from the shared namespace. Joining the owner's next namespace takes a restart of this container,
 // which would fail while the owner is stopped. So followOwner waits for the owner to come back, and then restarts the container.
 func followOwner(s launcher.Settings, ready func()) error {
-	returnSocket := s.Network.Return // reaches the owner even in a new namespace, unlike LenderSocket
+	returnSocket := s.Network.LenderProxy // reaches the owner even in a new namespace, unlike LenderSocket
 	owner := dialOwner(launcher.LenderSocket)
 	if owner == nil {
-		fmt.Fprintf(os.Stderr, "launcher: waiting until %s is ready\n", s.Network.Joins)
+		fmt.Fprintf(os.Stderr, "launcher: waiting until %s is ready\n", s.Network.JoinedInstance)
 	}
 	for owner == nil {
 		time.Sleep(shortDelay)
@@ -128,7 +128,7 @@ func followOwner(s launcher.Settings, ready func()) error {
 	err := errors.Join(unix.Sethostname([]byte(owner.names.Host)), mountContentOver("/etc/hostname", owner.names.Host+"\n"),
 		mountContentOver("/etc/hosts", owner.names.Hosts), mountContentOver("/etc/resolv.conf", owner.names.Resolver))
 	if err != nil {
-		return fmt.Errorf("could not take the names of %s: %w", s.Network.Joins, err)
+		return fmt.Errorf("could not take the names of %s: %w", s.Network.JoinedInstance, err)
 	}
 	ready()
 
@@ -138,11 +138,11 @@ func followOwner(s launcher.Settings, ready func()) error {
 		warnOnError("write /etc/resolv.conf", os.WriteFile(launcher.Folder+"/resolv.conf", []byte(owner.names.Resolver), 0o644))
 	}
 
-	fmt.Fprintf(os.Stderr, "launcher: %s has stopped. This service has no network, and restarts when that is back\n", s.Network.Joins)
+	fmt.Fprintf(os.Stderr, "launcher: %s has stopped. This service has no network, and restarts when that is back\n", s.Network.JoinedInstance)
 	for dialOwner(returnSocket) == nil {
 		time.Sleep(time.Second)
 	}
-	if s.OnFailure { // after the stop signal, process 1 would exit without a restart
+	if s.RestartOnFailure { // after the stop signal, process 1 would exit without a restart
 		s.StopSignal = "" // reboot at once instead
 	}
 	return stopAndReboot(s.StopSignal, time.Duration(s.StopSeconds)*time.Second)

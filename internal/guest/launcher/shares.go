@@ -25,10 +25,10 @@ const shareTimeout = 45 * time.Second
 
 // awaitShares blocks until the server has mounted each share. Until then, a share's path holds a placeholder tmpfs.
 func awaitShares(shares []launcher.Share) error {
-	defer os.RemoveAll(launcher.Waiting)
+	defer os.RemoveAll(launcher.WaitingFile)
 	began := time.Now()
 	for _, share := range shares {
-		_ = os.WriteFile(launcher.Waiting, []byte(launcher.WaitsForShare+share.String()), 0o644)
+		_ = os.WriteFile(launcher.WaitingFile, []byte(launcher.WaitsForShare+share.String()), 0o644)
 		const isFolder = true
 		_ = createMountPoint(share.Path, isFolder) // the path may be missing, because a folder mounted from the server can hide the tmpfs
 		for delay := 10 * time.Millisecond; !isShare(share.Path); delay = min(2*delay, time.Second) {

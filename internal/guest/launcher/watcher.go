@@ -143,11 +143,11 @@ func (w *watcher) checkForever() {
 
 		w.publishStatus(tracker.Status(), output)
 		if tracker.NeedsRestart(watch) {
-			stopTimeout := watch.Restart
+			stopTimeout := watch.RestartTimeout
 			w.restart(stopTimeout)
 		}
 
-		wait := tracker.Pause(watch)
+		wait := tracker.NextCheckDelay(watch)
 		select {
 		case <-w.watchChanged:
 			continue

@@ -42,7 +42,7 @@ func (j *Job) backedUpShares() []string {
 // sharedVolumeKeys returns the keys of the volumes that are in shared storage.
 func (j *Job) sharedVolumeKeys() (keys []string) {
 	for _, want := range j.Wants {
-		for _, v := range want.App.Container.Options.Shared {
+		for _, v := range want.App.Container.Options.SharedVolumes {
 			keys = append(keys, v.Key())
 		}
 	}

@@ -194,8 +194,8 @@ func TestAppInASandboxCreatesNoFolderOfTheServer(t *testing.T) {
 
 func TestAppInASandboxReachesNoLiveService(t *testing.T) {
 	for live, want := range map[string]string{"": "", "shop-vpn": "sandbox-vpn", "other-vpn": "sandbox"} {
-		a := inSandbox(func(a *renderer.AppSpec) { a.Container.Options.Network.Joins = live })
-		if got := a.Container.Options.Network.Joins; got != want || (a.Devices["eth0"]["type"] == "none") != (live != "") {
+		a := inSandbox(func(a *renderer.AppSpec) { a.Container.Options.Network.JoinedInstance = live })
+		if got := a.Container.Options.Network.JoinedInstance; got != want || (a.Devices["eth0"]["type"] == "none") != (live != "") {
 			t.Errorf("instead of %q it joins %q, with %v", live, got, a.Devices["eth0"])
 		}
 	}

@@ -185,8 +185,8 @@ func (t *trial) request(want plan.Request, host toolbox.Host) plan.Request {
 		t.recordMissing("Docker's socket")
 	}
 	// A service with network_mode: service:NAME joins the network namespace of another instance, and has no interface of its own.
-	if shared := &a.Container.Options.Network; shared.Joins != "" {
-		shared.Joins = cmp.Or(t.sandboxNames[shared.Joins], t.name) // never join the network namespace of a live instance
+	if shared := &a.Container.Options.Network; shared.JoinedInstance != "" {
+		shared.JoinedInstance = cmp.Or(t.sandboxNames[shared.JoinedInstance], t.name) // never join the network namespace of a live instance
 		a.Devices["eth0"] = map[string]string{"type": "none"}
 	}
 
@@ -275,7 +275,7 @@ func (t *trial) layout() (network.Layout, error) {
 
 		live := t.Wants[n].App.Name
 		// The App's names resolve to its first instance, or to the instance whose network namespace it joins.
-		first := cmp.Or(want.App.Container.Options.Network.Joins, p.Tasks[0].Instance)
+		first := cmp.Or(want.App.Container.Options.Network.JoinedInstance, p.Tasks[0].Instance)
 		for _, m := range t.Layout {
 			for name := range m.Names {
 				if m.App == live {

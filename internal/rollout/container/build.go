@@ -21,7 +21,7 @@ func BuildProblems(architecture string, o launcher.Options) []inventory.Problem 
 func missingLauncherProblems(architecture string, o launcher.Options) []inventory.Problem {
 	const install = "A plain `go build` or `go install` leaves it out. Run `make install` in a clone of the provider, and then `terraform init -upgrade`"
 	isBuildable := binary.Builds[architecture] != ""
-	dropsCapabilities := o.Dropped != 0
+	dropsCapabilities := o.DroppedCaps != 0
 	restrictsPrivileges := dropsCapabilities || o.NoNewPrivileges
 
 	switch {

@@ -19,9 +19,9 @@ func TestBuildWithoutALauncherRefusesWhatWouldLeaveMorePrivileges(t *testing.T) 
 		options      launcher.Options
 		notice, text string
 	}{
-		{"x86_64", launcher.Options{Dropped: 1}, "", "make install"},
+		{"x86_64", launcher.Options{DroppedCaps: 1}, "", "make install"},
 		{"aarch64", launcher.Options{NoNewPrivileges: true}, "", "make install"},
-		{"s390x", launcher.Options{Dropped: 1}, "", "remove cap_drop"},
+		{"s390x", launcher.Options{DroppedCaps: 1}, "", "remove cap_drop"},
 		{"x86_64", launcher.Options{}, noLauncherTitle, "make install"},
 	} {
 		got := missingLauncherProblems(c.architecture, c.options)
@@ -32,7 +32,7 @@ func TestBuildWithoutALauncherRefusesWhatWouldLeaveMorePrivileges(t *testing.T) 
 	if got := BuildProblems("s390x", launcher.Options{}); got != nil {
 		t.Errorf("the user can't get a launcher, but is told %v", got)
 	}
-	if got := BuildProblems("x86_64", launcher.Options{Dropped: 1}); got != nil {
+	if got := BuildProblems("x86_64", launcher.Options{DroppedCaps: 1}); got != nil {
 		t.Errorf("with a launcher: %v", got)
 	}
 }

@@ -34,7 +34,7 @@ const stopCompletedJob = `PATH=` + renderer.ServerPath + `;
 
 // onFailureHookLines returns the raw.lxc line that installs the hook, if the service is restarted only after a failure.
 func onFailureHookLines(o launcher.Options) []string {
-	if !o.OnFailure {
+	if !o.RestartOnFailure {
 		return nil
 	}
 	return []string{lxc.BackgroundHook(stopCompletedJob)}

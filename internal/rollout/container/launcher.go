@@ -47,7 +47,7 @@ func (s *Setup) checkLauncher(spec renderer.Spec) error {
 	usesLauncher := why == ""
 	hasLineBreak := func(value string) bool { return strings.ContainsAny(value, "\r\n") }
 	hasMultilineVariable := slices.ContainsFunc(slices.Collect(maps.Values(settings.Variables)), hasLineBreak)
-	needsFilesOrHooks := len(settings.Hosts)+len(settings.Staged)+len(settings.PostStart)+len(settings.PreStop) > 0
+	needsFilesOrHooks := len(settings.Hosts)+len(settings.StagedFiles)+len(settings.PostStart)+len(settings.PreStop) > 0
 	configuredCommand := slices.Concat(spec.Container.Command, spec.Container.Args)
 
 	switch size := len(launcher.Variable + "=" + settings.Text()); {
@@ -99,14 +99,14 @@ func (s *Setup) launcherSettings(spec renderer.Spec) launcher.Settings {
 	// Without raw.lxc, LXC's init starts the launcher as the container's user instead of root. The launcher then can neither drop capabilities nor add
 	// groups, and the remaining settings don't apply.
 	if !AllowsLowLevel(s.Site) {
-		settings.Dropped, settings.Groups = 0, nil
+		settings.DroppedCaps, settings.Groups = 0, nil
 		return settings
 	}
 
 	settings.User, settings.Dir = s.launcherUser(spec), cmp.Or(c.WorkingDir, configValue(s.Site, spec, "oci.cwd"), s.imageProcess.workDir)
 	// With Init, the launcher stays process 1. The user asks for that with c.Init, and an App type with c.PrefersInit.
 	settings.Init = (c.Init || c.PrefersInit) && !isInit(settings.Command)
-	if settings.OnFailure { // `restart: on-failure`: an exit after the stop signal must not count as a failure
+	if settings.RestartOnFailure { // `restart: on-failure`: an exit after the stop signal must not count as a failure
 		settings.StopSignal = s.stopSignal(spec)
 	}
 	if containerPath := s.pathLackingUsrBin(spec); containerPath != "" {
@@ -142,7 +142,7 @@ func (s *Setup) addWatcher(spec renderer.Spec, settings *launcher.Settings) {
 		return
 	}
 
-	settings.Watched = true
+	settings.HasWatcher = true
 	settings.TakesTurns = true              // the launcher can run the health gate's checks in turns with the watcher's
 	settings.HeedsFence = s.App.IsService() // the launcher won't start the program if the stack has abandoned the instance on an offline node
 	settings.HaltSignal = s.stopSignal(spec)
@@ -174,7 +174,7 @@ func (s *Setup) addDefaultVariables(spec renderer.Spec, settings *launcher.Setti
 			settings.Variables[name] = imageVariables[name]
 		case name != "HOME" || s.App.IsService() || spec.Container.NamesUser():
 			// The launcher computes the value at startup. Outside a stack, Incus's HOME is kept unless the user is given by name.
-			settings.Derived = append(settings.Derived, name)
+			settings.DerivedVars = append(settings.DerivedVars, name)
 		}
 	}
 }

@@ -29,15 +29,15 @@ func networkModeProblems(target site.Site, spec renderer.Spec) (all []inventory.
 		all = append(all, inventory.Problem{Err: fmt.Errorf(format, args...)})
 	}
 
-	if network.Special() && !AllowsLowLevel(target) {
+	if network.NeedsSetup() && !AllowsLowLevel(target) {
 		refuse("%s, which network_mode and macvlan networks need: %s", lowLevelForbiddenText(target), lowLevelHint)
 	}
 
 	devices := expandedDevices(target, spec)
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
-		if network.Joins != "" && name != "eth0" && devices[name]["type"] == "nic" {
+		if network.JoinedInstance != "" && name != "eth0" && devices[name]["type"] == "nic" {
 			refuse(`it has the network of %s, so it can't have the device %q. Set devices = { %[2]q = { type = "none" } } in its overrides`,
-				network.Joins, name)
+				network.JoinedInstance, name)
 		}
 	}
 	return all
@@ -47,10 +47,10 @@ func networkModeProblems(target site.Site, spec renderer.Spec) (all []inventory.
 func (s *Setup) addNetworkModeSettings(spec renderer.Spec, settings *launcher.Settings) {
 	network := settings.Network
 	if network.LAN != nil { // a macvlan interface can't reach the server's own addresses, so the launcher routes them through the bridge
-		settings.Bridge = s.networks.gateway
-		settings.Server = s.serverAddresses
+		settings.BridgeAddress = s.networks.gateway
+		settings.ServerAddrs = s.serverAddresses
 	}
-	if network.Joins != "" && s.Site.Boot.Restart(spec) != "false" { // it joins another service's network, and automatic restarts are not turned off
+	if network.JoinedInstance != "" && s.Site.Boot.Restart(spec) != "false" { // it joins another service's network, and automatic restarts are not turned off
 		settings.StopSignal = s.stopSignal(spec)
 		settings.StopSeconds = int(cmp.Or(s.App.Lifecycle.StopTimeout, retry.StopTimeout).Seconds())
 	}
@@ -59,16 +59,16 @@ func (s *Setup) addNetworkModeSettings(spec renderer.Spec, settings *launcher.Se
 	switch appCheck, image := s.App.Health, s.Image.Config; {
 	case network.Lends != launcher.LendsWhenHealthy:
 	case appCheck != nil && appCheck.Exec != nil:
-		settings.Check = s.App.Reveal(appCheck.Exec.Command...)
+		settings.JoinCheck = s.App.Reveal(appCheck.Exec.Command...)
 	case image != nil && image.Health != nil && !s.App.IgnoresImageCheck:
-		settings.Check = image.Health.Command
+		settings.JoinCheck = image.Health.Command
 	}
 }
 
 // checkNetworkMode returns an error if the network mode needs the launcher or the image's health check, and that is unavailable.
 func (s *Setup) checkNetworkMode(spec renderer.Spec) error {
 	network := spec.Container.Options.Network
-	if why := s.whyNoLauncher(spec); why != "" && network.Special() {
+	if why := s.whyNoLauncher(spec); why != "" && network.NeedsSetup() {
 		return fmt.Errorf("network_mode and macvlan networks need the launcher, but %s", why)
 	}
 	hasCommand := s.App.Health != nil && s.App.Health.Exec != nil
@@ -85,7 +85,7 @@ func (s *Setup) checkNetworkMode(spec renderer.Spec) error {
 // network's sysctls nor mount a sysfs for the network, so it gets parts of the server's /sys instead. The whole of /sys would expose the cgroups of
 // other containers. The start-host hook is cleared because it would start a second DHCP client.
 func (s *Setup) sharedNetworkLines(spec renderer.Spec) []string {
-	name := spec.Container.Options.Network.Joins
+	name := spec.Container.Options.Network.JoinedInstance
 	if name == "" {
 		return nil
 	}

@@ -75,7 +75,7 @@ func restrictedProjectProblems(target site.Site, spec renderer.Spec) []inventory
 		"regardless of stop_signal and stop_timeout. Software that needs more time to save its data can lose data. "+
 		"The image's program is also not process 1, so a daemon that outlives it keeps the instance running. To avoid this, %s", cause, lowLevelHint)}}
 
-	if o := spec.Container.Options; o.Dropped != 0 || len(o.Groups) > 0 { // cap_drop or group_add
+	if o := spec.Container.Options; o.DroppedCaps != 0 || len(o.Groups) > 0 { // cap_drop or group_add
 		all = append(all, inventory.Problem{
 			WarningTitle: "Compose keys without effect", Err: fmt.Errorf("%s, which cap_drop and group_add need. To avoid this, %s", cause, lowLevelHint),
 		})
@@ -86,7 +86,7 @@ func restrictedProjectProblems(target site.Site, spec renderer.Spec) []inventory
 			Err:          fmt.Errorf("%s, so root can change its copy of a file with :ro. To avoid this, %s", cause, lowLevelHint),
 		})
 	}
-	if readOnlyTmpfs := spec.Container.Options.Locked; len(readOnlyTmpfs) > 0 {
+	if readOnlyTmpfs := spec.Container.Options.ReadOnlyTmpfs; len(readOnlyTmpfs) > 0 {
 		all = append(all, inventory.Problem{
 			WarningTitle: "Compose keys without effect", Err: fmt.Errorf("%s, so a read-only tmpfs may be writable. To avoid this, %s", cause, lowLevelHint),
 		})

@@ -83,7 +83,7 @@ func (s *Setup) correctReusedVariables(spec renderer.Spec, settings *launcher.Se
 	for _, name := range s.imageProcess.staleVariables {
 		value, isInImage := s.imageProcess.variables[name]
 		switch {
-		case s.userSetsVariable(spec, name), slices.Contains(settings.Unset, name), slices.Contains(settings.Derived, name):
+		case s.userSetsVariable(spec, name), slices.Contains(settings.Unset, name), slices.Contains(settings.DerivedVars, name):
 			// The image's value doesn't matter: the user sets the variable, or the launcher already unsets or computes it.
 		case !isInImage:
 			settings.Unset = append(slices.Clone(settings.Unset), name)

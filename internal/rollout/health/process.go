@@ -55,13 +55,13 @@ func (c *Checker) checkLauncherWaiting(ctx context.Context, s *Monitored) error 
 	settings, hasLauncher := launcher.Parse(s.Seen.Config[launcher.Key])
 
 	// A new instance without special networks or shares is not checked here, because checkNotRestarted detects its restarts.
-	startsAtOnce := s.CreatedByRun != "" && !settings.Network.Special() && len(settings.Shares) == 0
+	startsAtOnce := s.CreatedByRun != "" && !settings.Network.NeedsSetup() && len(settings.Shares) == 0
 	if !hasLauncher || startsAtOnce {
 		return nil
 	}
 
 	// While it waits, the launcher writes the reason into this file.
-	switch text, _, _ := c.ReadFile(ctx, s.Name, launcher.Waiting); {
+	switch text, _, _ := c.ReadFile(ctx, s.Name, launcher.WaitingFile); {
 	case text == "":
 		return nil
 	case text == launcher.WaitsForNetwork:
@@ -77,7 +77,7 @@ func (c *Checker) checkLauncherWaiting(ctx context.Context, s *Monitored) error 
 func (c *Checker) IsRestartable(ctx context.Context, s *Monitored) bool {
 	const tries = 3 // only a few, because the instance's ports are closed in the meantime
 	for try := 1; ; try++ {
-		text, _, err := c.ReadFile(ctx, s.Name, launcher.Restartable)
+		text, _, err := c.ReadFile(ctx, s.Name, launcher.RestartableFile)
 		if !retry.Temporary(err) || try == tries || c.Reader.Clock.Sleep(ctx, retry.BusyDelay) != nil {
 			return text != ""
 		}

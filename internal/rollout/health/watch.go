@@ -70,7 +70,7 @@ func (c *Checker) probe(ctx context.Context, s *Monitored, a renderer.App) error
 		return Probe(ctx, c.Prober, c.Type, a, s.Seen, c.Timeout)
 	}
 
-	schedule := WatchOf(ctx, c.Type, a, s.Seen.Config, c.Timing, c.Timeout).Schedule().Within(s.longestWait)
+	schedule := WatchOf(ctx, c.Type, a, s.Seen.Config, c.Timing, c.Timeout).Schedule().CappedAt(s.longestWait)
 	schedule.Timeout = checkTimeout(c.Type, a, s.Seen, c.Timeout)
 	// Wrap the command in the launcher's subcommand, which gets the schedule as its first argument.
 	target := s.Target()
@@ -107,7 +107,7 @@ func (r *probeRecorder) HTTP(ctx context.Context, _ renderer.Target, p renderer.
 
 // TCP implements renderer.Prober.
 func (r *probeRecorder) TCP(ctx context.Context, _ renderer.Target, p renderer.TCPProbe) error {
-	return r.add(ctx, launcher.Probe{Listens: p.Port})
+	return r.add(ctx, launcher.Probe{TCPPort: p.Port})
 }
 
 // Exec implements renderer.Prober.

@@ -24,7 +24,7 @@ type Storage struct {
 // shared_storage, either a host path or an NFS export such as "nas:/export/shop". UseStorage returns ErrMissing if the host path doesn't exist.
 func UseStorage(ctx context.Context, instances *instance.Client, host Host, export string, use func(Storage) error) error {
 	mount := func(t *Toolbox) (string, error) { return t.mountAsRoot(ctx, export) }
-	if share, isNFS := launcher.Export(export); isNFS {
+	if share, isNFS := launcher.NFSShareOf(export); isNFS {
 		// The toolbox starts with a tmpfs at the mount point, and the server then mounts the share there.
 		share.Path = VolumePath
 		host.nfsShares = []launcher.Share{share}

@@ -103,7 +103,7 @@ func (r *Router) ignoresIdle(ctx context.Context, i *inventory.Instance) bool {
 // awaitRequests has the launcher drain a replica behind a proxy. It can tell an open request from a connection that is only kept alive, and it
 // ends the latter. It reports false if the launcher can't do that, as one of an earlier release.
 func (r *Router) awaitRequests(ctx context.Context, i *inventory.Instance) bool {
-	if settings, _ := launcher.Parse(i.Config[launcher.Key]); !settings.Watched || !r.ignoresIdle(ctx, i) {
+	if settings, _ := launcher.Parse(i.Config[launcher.Key]); !settings.HasWatcher || !r.ignoresIdle(ctx, i) {
 		return false
 	}
 

@@ -43,7 +43,7 @@ func SharesOf(instances []incus.Instance) (all []launcher.Share) {
 // shareOf returns a share whose root is exactly the given folder. It reports false if the folder is not on a share.
 func (s Sources) shareOf(folder string) (launcher.Share, bool) {
 	if s.IsShared(folder) { // in a stack's shared storage
-		return launcher.Export(folder) // an NFS share, unless the storage is a local path on the nodes
+		return launcher.NFSShareOf(folder) // an NFS share, unless the storage is a local path on the nodes
 	}
 
 	for _, share := range s.Shares {

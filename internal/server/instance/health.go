@@ -17,7 +17,7 @@ import (
 // IsWatched reports whether an instance runs a watcher. Instances that were created by earlier releases do not.
 func IsWatched(config map[string]string) bool {
 	settings, _ := launcher.Parse(config[launcher.Key])
-	return settings.Watched
+	return settings.HasWatcher
 }
 
 // Health returns the result of the health checks that a running instance runs on itself. It sends a request only if the instance has a health check
@@ -43,7 +43,7 @@ func (c *Client) Health(ctx context.Context, raw incus.Instance) launcher.Health
 	return found
 }
 
-// WaitsFor returns the launcher's message (the file launcher.Waiting) if a running instance is waiting for a device or a network share before it
+// WaitsFor returns the launcher's message (the file launcher.WaitingFile) if a running instance is waiting for a device or a network share before it
 // starts its program. Otherwise it returns "".
 func (c *Client) WaitsFor(ctx context.Context, raw incus.Instance) (string, error) {
 	settings, _ := launcher.Parse(raw.Config[launcher.Key])
@@ -53,7 +53,7 @@ func (c *Client) WaitsFor(ctx context.Context, raw incus.Instance) (string, erro
 
 	ctx, stop := context.WithTimeout(ctx, retry.ShortCheckTimeout)
 	defer stop()
-	text, _, err := c.ReadFile(ctx, raw.Name, launcher.Waiting)
+	text, _, err := c.ReadFile(ctx, raw.Name, launcher.WaitingFile)
 	if strings.HasPrefix(text, launcher.WaitsForDevice) || strings.HasPrefix(text, launcher.WaitsForShare) {
 		return text, nil
 	}

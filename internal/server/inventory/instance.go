@@ -128,7 +128,7 @@ func newInstance(raw *incus.Instance, tags app.Tags, server *incus.Server) *Inst
 	i.Halted = raw.Config[app.KeyHalted] != ""
 	i.Avoids = strings.FieldsFunc(raw.Config[app.KeyAvoidedNodes], func(r rune) bool { return r == ',' })
 	settings, _ := launcher.Parse(raw.Config[launcher.Key])
-	i.Watched = settings.Watched
+	i.Watched = settings.HasWatcher
 	if raw.Config[app.KeyStack] != "" && server.Environment.ServerClustered {
 		i.HeedsFence = settings.HeedsFence
 	}

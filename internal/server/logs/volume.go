@@ -88,7 +88,7 @@ func Attach(target site.Site, config map[string]string, devices map[string]map[s
 func mayRotate(target site.Site, config map[string]string) bool {
 	expanded, _ := target.Expand(renderer.Spec{Config: config})
 	settings, _ := launcher.Parse(config[launcher.Key])
-	return settings.Watched && !app.IsTrue(expanded["security.privileged"])
+	return settings.HasWatcher && !app.IsTrue(expanded["security.privileged"])
 }
 
 // rootPool returns the storage pool of an instance's root disk, which may come from a profile.

@@ -39,7 +39,7 @@ func BuildOf(i *inventory.Instance, image string) Build {
 	b := Build{
 		Service: i.Config[app.KeyService], Image: image, Fingerprint: i.Tags.Image, Digest: i.Tags.Digest, Version: i.Tags.Version,
 		Downloaded: i.Config[app.KeyDownloaded] != "", Pages: i.Config[app.KeyPages], Mounts: map[string]string{},
-		Shared: settings.Shared, Rejected: i.Config[app.KeyRejected],
+		Shared: settings.SharedVolumes, Rejected: i.Config[app.KeyRejected],
 	}
 	for name := range i.Mounts {
 		if device := app.DeviceAsWritten(i.OwnDevices[name]); device["path"] != "" && !app.IsTrue(device["readonly"]) {
@@ -96,7 +96,7 @@ func (h History) SharedPaths() (all []string) {
 		all = append(all, folder.Path)
 	}
 	for _, b := range slices.Concat(h.Builds, h.Tried) {
-		all = append(all, launcher.Options{Shared: b.Shared}.SharedFolders()...)
+		all = append(all, launcher.Options{SharedVolumes: b.Shared}.SharedFolders()...)
 	}
 	return slices.Compact(slices.Sorted(slices.Values(all)))
 }

@@ -71,8 +71,8 @@ func healthOf(p launcher.Probe) renderer.Health {
 	case p.Get != nil:
 		get := renderer.HTTPProbe{Port: p.Get.Port, Path: p.Get.Target, Host: p.Get.Host, Status: p.Get.Status, Loopback: p.Get.Loopback}
 		return renderer.Health{HTTP: &get}
-	case p.Listens != 0:
-		return renderer.Health{TCP: &renderer.TCPProbe{Port: p.Listens}}
+	case p.TCPPort != 0:
+		return renderer.Health{TCP: &renderer.TCPProbe{Port: p.TCPPort}}
 	}
 	return renderer.Health{Exec: &renderer.ExecProbe{Command: p.Command}}
 }

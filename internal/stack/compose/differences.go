@@ -46,11 +46,13 @@ var Differences = []Difference{
 	},
 	{
 		"follows", "When the service whose network it shares has restarted, it restarts too. Without a restart policy, it is killed for that.",
-		func(s Service, _ types.ServiceConfig) bool { return s.App.Container.Options.Network.Joins != "" },
+		func(s Service, _ types.ServiceConfig) bool {
+			return s.App.Container.Options.Network.JoinedInstance != ""
+		},
 	},
 	{
 		"setuid", "With cap_drop and a user other than root, a setuid program can still get SETUID, SETGID and SETPCAP, unless you set no-new-privileges.",
-		func(s Service, _ types.ServiceConfig) bool { return s.App.Container.Options.Dropped != 0 }, // it drops any capability
+		func(s Service, _ types.ServiceConfig) bool { return s.App.Container.Options.DroppedCaps != 0 }, // it drops any capability
 	},
 	{
 		"unmapped", "In the server's /, /dev, /proc and /sys, files may belong to user 65534, and mounts below them are missing.",

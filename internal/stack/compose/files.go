@@ -120,7 +120,7 @@ func stageFiles(a *renderer.App) {
 		// If the file is in a volume, only a mount that is deeper than that volume hides it.
 		v, _ := a.VolumeAt(f.Path)
 		if slices.ContainsFunc(hiding, func(at string) bool { return strings.HasPrefix(f.Path, at+"/") && len(at) > len(v.Path) }) {
-			a.Container.Options.Staged = append(a.Container.Options.Staged, f.Path)
+			a.Container.Options.StagedFiles = append(a.Container.Options.StagedFiles, f.Path)
 			a.Files[n].Path = launcher.Staging + f.Path
 		}
 	}

@@ -203,9 +203,9 @@ func (r *reader) connectLAN(services []Service) (errs []error) {
 				continue
 			}
 			if ports := r.localPorts(other); len(ports) > 0 {
-				network.Local = append(network.Local, ports...)
+				network.LocalPorts = append(network.LocalPorts, ports...)
 				services[n].Reaches = append(services[n].Reaches, other.Name)
-				s.Keys["ports on localhost"] = digest(network.Local)
+				s.Keys["ports on localhost"] = digest(network.LocalPorts)
 			}
 		}
 	}

@@ -55,7 +55,7 @@ func withoutSecrets(l listing.Listing) listing.Listing {
 // Listing returns the information that the Docker socket reports about the service.
 func (s Service) Listing() listing.Listing {
 	l := s.listing
-	l.Joins = s.App.Container.Options.Network.Joins // the App whose network namespace the service shares, if any
+	l.Joins = s.App.Container.Options.Network.JoinedInstance // the App whose network namespace the service shares, if any
 	l.Networks = maps.Clone(s.Segment.Networks)
 	return l
 }

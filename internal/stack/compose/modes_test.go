@@ -33,7 +33,7 @@ networks: {back: }`)
 	const mac = "02:c7:1a:5d:01:d1" // routers remember it, so no release may derive another
 	hub := serviceOf(t, in, "hub")
 	equal(t, "device", hub.App.Devices["eth1"], files{"type": "nic", "nictype": "macvlan", "parent": "enp3s0", "name": "eth1", "hwaddr": mac})
-	equal(t, "localhost", hub.App.Container.Options.Network.Local, []launcher.LocalPort{
+	equal(t, "localhost", hub.App.Container.Options.Network.LocalPorts, []launcher.LocalPort{
 		{Protocol: "tcp", Address: "127.0.0.1", Listen: 5433, Host: "shop-db", Target: 5432, Count: 1},
 		{Protocol: "udp", Listen: 53, Host: "shop-db", Target: 53, Count: 1},
 	})
@@ -65,7 +65,7 @@ func TestServicesShareTheNetworkOfAVPNOnceItIsHealthy(t *testing.T) {
   vpn: {image: a, container_name: gluetun, cap_add: [NET_ADMIN], networks: [edge], ports: ["80:80"]}
 networks: {edge: {external: true}}`)
 	a, vpn := serviceOf(t, in, "a"), serviceOf(t, in, "vpn")
-	equal(t, "joins", a.App.Container.Options.Network.Joins, "shop-vpn")
+	equal(t, "joins", a.App.Container.Options.Network.JoinedInstance, "shop-vpn")
 	equal(t, "bridge", a.Segment.Index, vpn.Segment.Index)
 	equal(t, "may start early", serviceOf(t, in, "b").Loose, nil)
 	equal(t, "lends", vpn.App.Container.Options.Network.Lends, launcher.LendsWhenHealthy)
@@ -132,9 +132,9 @@ func TestSettingsThatWereIgnoredChangeNothingUntilTheyAreHonoured(t *testing.T) 
 	equal(t, "recent", now.Settings,
 		[]Setting{{"the variable BARE of web", SwarmLevel}, {"mac_address of web", SwarmLevel}, {"the read-only tmpfs of web", SwarmLevel}})
 	web := now.Services[0]
-	equal(t, "honoured", fmt.Sprint(web.NIC, web.App.Container.Options.Locked, web.App.Environment), "map[hwaddr:02:42:ac:11:00:02] [/a] map[BARE:1]")
+	equal(t, "honoured", fmt.Sprint(web.NIC, web.App.Container.Options.ReadOnlyTmpfs, web.App.Environment), "map[hwaddr:02:42:ac:11:00:02] [/a] map[BARE:1]")
 	in.Level = OptionsLevel
 	web = load(t, in).Services[0]
-	equal(t, "ignored", fmt.Sprint(web.NIC, web.App.Container.Options.Locked, web.App.Environment), "map[] [] map[]")
+	equal(t, "ignored", fmt.Sprint(web.NIC, web.App.Container.Options.ReadOnlyTmpfs, web.App.Environment), "map[] [] map[]")
 	equal(t, "keys", web.Keys["mac_address"]+web.Keys["labels"], "")
 }

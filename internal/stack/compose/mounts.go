@@ -247,7 +247,7 @@ func (c *converter) addTmpfs(key string, t renderer.Tmpfs) {
 // makeTmpfsReadOnly tells the launcher to make a tmpfs read-only, which Incus 7.0 can't do itself.
 func (c *converter) makeTmpfsReadOnly(t renderer.Tmpfs) {
 	if c.honours(SwarmLevel, c.config.Name, "the read-only tmpfs") {
-		c.App.Container.Options.Locked = append(c.App.Container.Options.Locked, resolveVarRun(t.Path))
+		c.App.Container.Options.ReadOnlyTmpfs = append(c.App.Container.Options.ReadOnlyTmpfs, resolveVarRun(t.Path))
 	}
 }
 

@@ -123,9 +123,9 @@ func (c *converter) readNetworkSharing() {
 		c.noteIgnored("NET_ADMIN", "only "+lender+" can change the shared network")
 	}
 
-	network.Joins = AppName(c.stackName, lender)
-	network.Return = "@homelabops/lender/" + c.App.Name // the socket inside this instance at which its launcher reaches the lender's
-	c.App.Devices[sharingDevice] = map[string]string{"type": "proxy", "bind": "instance", "listen": "unix:" + network.Return, "connect": serverSocket}
+	network.JoinedInstance = AppName(c.stackName, lender)
+	network.LenderProxy = "@homelabops/lender/" + c.App.Name // the socket inside this instance at which its launcher reaches the lender's
+	c.App.Devices[sharingDevice] = map[string]string{"type": "proxy", "bind": "instance", "listen": "unix:" + network.LenderProxy, "connect": serverSocket}
 	c.App.Devices["eth0"] = map[string]string{"type": "none"}
 }
 

@@ -63,9 +63,9 @@ func (c *converter) readOptions() {
 	switch add, drop := c.capabilityMask("cap_add", config.CapAdd), c.capabilityMask("cap_drop", config.CapDrop); {
 	case drop == 0 || config.Privileged || (add == allCapabilities && drop == allCapabilities): // nothing is dropped
 	case add == allCapabilities:
-		options.Dropped = drop
+		options.DroppedCaps = drop
 	default:
-		options.Dropped = ^(dockerCapabilities&^drop | add)
+		options.DroppedCaps = ^(dockerCapabilities&^drop | add)
 	}
 }
 
@@ -115,7 +115,7 @@ func (p *Project) WithoutOptions() (former *Project, waiting []string) {
 			}
 			delete(s.Keys, key)
 		}
-		if s.App.Container.Options.OnFailure {
+		if s.App.Container.Options.RestartOnFailure {
 			waiting = append(waiting, "restart of "+s.Name)
 		}
 		if s.clearSegment() {

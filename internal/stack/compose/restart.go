@@ -17,7 +17,7 @@ import (
 // policy is "no" or "on-failure" and it doesn't look like a server.
 //
 // Incus ignores the exit status when it restarts instances, so its automatic restart is turned off for a service that exits. Instead, a failed process
-// is started again by the provider during an apply (Service.Retry), and later by the launcher (OnFailure), unless the service is a job that must exit.
+// is started again by the provider during an apply (Service.Retry), and later by the launcher (RestartOnFailure), unless the service is a job that must exit.
 func (c *converter) readRestart() {
 	for _, other := range c.project.Services {
 		if other.DependsOn[c.config.Name].Condition == types.ServiceConditionCompletedSuccessfully {
@@ -46,7 +46,7 @@ func (c *converter) readRestart() {
 	if c.Ends != "" { // the main process may or must exit
 		c.App.Config[app.KeyExitPolicy], c.rawLXCLines = c.Ends, append(c.rawLXCLines, renderer.LogExitStatus)
 		c.Keys["restart"] = digest(policy, c.Ends)
-		c.Retry, c.App.Container.Options.OnFailure = !neverRestarts, !neverRestarts && c.Ends == app.MayEnd
+		c.Retry, c.App.Container.Options.RestartOnFailure = !neverRestarts, !neverRestarts && c.Ends == app.MayEnd
 	}
 	if neverRestarts || c.Ends != "" {
 		c.App.Lifecycle.Restart = new(false)

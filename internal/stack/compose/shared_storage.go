@@ -34,16 +34,16 @@ func WithShared(a renderer.App, folders map[string]string) renderer.App {
 
 	// The new mounts may hide copied files, which the launcher then has to put in place at startup.
 	a.Files = slices.Clone(a.Files)
-	a.Container.Options.Staged = slices.Clone(a.Container.Options.Staged)
+	a.Container.Options.StagedFiles = slices.Clone(a.Container.Options.StagedFiles)
 	stageFiles(&a)
 	return a
 }
 
 // MountShared adds a volume in shared storage to an App, as an NFS share or as a disk device. name must be unique among the App's shared volumes.
 func MountShared(a *renderer.App, name string, v launcher.SharedVolume) {
-	a.Container.Options.Shared = append(a.Container.Options.Shared, v)
+	a.Container.Options.SharedVolumes = append(a.Container.Options.SharedVolumes, v)
 
-	if share, isNFS := launcher.Export(v.Source()); isNFS {
+	if share, isNFS := launcher.NFSShareOf(v.Source()); isNFS {
 		share.Path = v.Path
 		share.ReadOnly = v.ReadOnly
 		mountShare(a, share)

@@ -147,10 +147,10 @@ func (c *importJob) warnings() (all app.Warnings) {
 		all = append(all, app.Warningf("Hard links became copies", "%d files of %s have a hard link outside that folder. "+
 			"In volume %s, they are copies, which take %s.", n, c.From, c.Volume.Common.Name(), humanize.IBytes(uint64(c.progress.UnlinkedBytes))))
 	}
-	if n := c.progress.Beyond; n > 0 { // files whose owner no container can have
+	if n := c.progress.UnmappedCount; n > 0 { // files whose owner no container can have
 		all = append(all, app.Warningf("Owners were not imported", "%d files and folders of %s, such as %q, have a user or "+
 			"a group beyond the IDs that a container has. In volume %s, 65534 takes the place of such an owner, and an ACL with such an ID is left out. "+
-			"Set their owners and rights inside the service.", n, c.From, c.progress.BeyondNames, c.Volume.Common.Name()))
+			"Set their owners and rights inside the service.", n, c.From, c.progress.UnmappedNames, c.Volume.Common.Name()))
 	}
 	return all
 }

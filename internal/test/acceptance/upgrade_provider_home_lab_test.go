@@ -136,7 +136,7 @@ func (u *upgrade) continueWatching() {
 // hideMissingShares lets an instance pass its gate while it waits for its shares. Only the emulated server can mount them, and the provider
 // stores the same either way.
 func (u *upgrade) hideMissingShares(ctx context.Context, instance string) {
-	const hide = "grep -q '^" + launcher.WaitsForShare + "' " + launcher.Waiting + " && rm " + launcher.Waiting
+	const hide = "grep -q '^" + launcher.WaitsForShare + "' " + launcher.WaitingFile + " && rm " + launcher.WaitingFile
 	const start = "touch -t 202001010000 " + launcher.Folder + "/prepared" // checks wait for the start of the program
 	for ctx.Err() == nil && u.exec(ctx, instance, hide+" && "+start) != nil {
 		time.Sleep(time.Second)

@@ -196,7 +196,7 @@ func findEth0Address(state *incus.InstanceState, mac string) netip.Addr {
 // marks the instance as Ready in Incus, which saves reading that file.
 func (p poll) healthOf(ctx context.Context, raw incus.Instance, e entry) container.HealthStatus {
 	// A probe that only tests for an open port doesn't count. In Docker, such a service would have no health check, and get its route at once.
-	isCheck := func(probe launcher.Probe) bool { return probe.Listens == 0 }
+	isCheck := func(probe launcher.Probe) bool { return probe.TCPPort == 0 }
 	runsOwnChecks := instance.IsWatched(raw.Config)
 	if !runsOwnChecks || !slices.ContainsFunc(launcher.ParseWatch(raw.Config[launcher.WatchKey]).Probes, isCheck) {
 		return ""

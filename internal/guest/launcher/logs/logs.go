@@ -196,7 +196,7 @@ func (p *Printer) PrintNew() error {
 func (p *Printer) print(r run, text []byte) error {
 	text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")) // the console is a terminal
 	if p.headingFile != r.File {
-		heading := r.Mark() + "\n"
+		heading := r.Heading() + "\n"
 		if p.isMidLine {
 			heading = "\n" + heading
 		}

@@ -85,8 +85,8 @@ func (w *writer) recordUnmapped(name string) {
 		return
 	}
 	w.lastUnmapped = name
-	w.Beyond++
-	if len(w.BeyondNames) < maxReportedNames && !slices.Contains(w.BeyondNames, name) {
-		w.BeyondNames = append(w.BeyondNames, name)
+	w.UnmappedCount++
+	if len(w.UnmappedNames) < maxReportedNames && !slices.Contains(w.UnmappedNames, name) {
+		w.UnmappedNames = append(w.UnmappedNames, name)
 	}
 }

@@ -29,7 +29,7 @@ func TestOwnerThatLinuxLacksIsNamed(t *testing.T) {
 		return
 	}
 	must(t, err)
-	if got := string(shell(t, target, "stat -c '%u:%g %a' far")); got != "65534:65534 755\n" || last.Beyond != 1 || last.BeyondNames[0] != "far" {
+	if got := string(shell(t, target, "stat -c '%u:%g %a' far")); got != "65534:65534 755\n" || last.UnmappedCount != 1 || last.UnmappedNames[0] != "far" {
 		t.Errorf("the file has %q, and the report is %+v", got, last)
 	}
 }

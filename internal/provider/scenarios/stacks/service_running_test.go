@@ -80,7 +80,7 @@ func TestOnUnhealthyNeedsNoRestartAndSparesACandidate(t *testing.T) {
 	t.Parallel()
 	s := RunningShop(t)
 	s.Incus.OnStart = func(i incus.Instance) error {
-		if launcher.ParseWatch(i.Config[launcher.WatchKey]).Restart != 0 && i.Config[app.KeyPhase] == string(app.Candidate) {
+		if launcher.ParseWatch(i.Config[launcher.WatchKey]).RestartTimeout != 0 && i.Config[app.KeyPhase] == string(app.Candidate) {
 			t.Errorf("%s could restart itself behind its health gate", i.Name)
 		}
 		return nil
@@ -91,7 +91,7 @@ func TestOnUnhealthyNeedsNoRestartAndSparesACandidate(t *testing.T) {
 		before, _ := s.Incus.Instance("shop-web")
 		s.MustApply(config)
 		s.MustBeSettled(config)
-		if restarts := s.WatchOf("shop-web").Restart != 0; restarts != (config["overrides"] != nil) || s.WatchOf("shop-db").Restart != 0 {
+		if restarts := s.WatchOf("shop-web").RestartTimeout != 0; restarts != (config["overrides"] != nil) || s.WatchOf("shop-db").RestartTimeout != 0 {
 			t.Errorf("with %v, the service has %+v", config["overrides"], s.WatchOf("shop-web"))
 		}
 		if after, _ := s.Incus.Instance("shop-web"); config["variables"] == nil && !after.LastUsedAt.Equal(before.LastUsedAt) {

@@ -54,10 +54,10 @@ func TestIncusRestartsAServiceWhoseLauncherAsksForIt(t *testing.T) {
 			return nil
 		}
 		return (&rollout.Engine{Incus: client, Clock: retry.SystemClock{}}).Instances().
-			PushFile(t.Context(), i.Name, renderer.File{Path: launcher.Restartable, Content: "own init"})
+			PushFile(t.Context(), i.Name, renderer.File{Path: launcher.RestartableFile, Content: "own init"})
 	}
 	asksTheLauncher := func(r incustest.Request) bool {
-		return !r.Mutating() && strings.Contains(r.Path, "/shop-s6/") && r.Query.Get("path") == launcher.Restartable
+		return !r.Mutating() && strings.Contains(r.Path, "/shop-s6/") && r.Query.Get("path") == launcher.RestartableFile
 	}
 	for _, limit := range []string{"1g", "2g"} {
 		s.Write("compose.yaml", strings.Replace(file, "1g", limit, 1))

@@ -125,7 +125,7 @@ func TestKeysThatAnEarlierReleaseIgnoredWaitForTheNextUpdate(t *testing.T) {
 		w.Must(os.WriteFile(further, []byte("services: {web: {"+keys+"}}"), 0o600))
 		shop.MustApply(config)
 		shop.MustBeSettled(config)
-		return w.LaunchOf("shop-web").Dropped != 0
+		return w.LaunchOf("shop-web").DroppedCaps != 0
 	}
 	if apply("cap_drop: [ALL]") {
 		t.Error("the instance was replaced")
