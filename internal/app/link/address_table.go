@@ -10,14 +10,14 @@ import (
 // DNS queries with the addresses of running instances.
 
 const (
-	// Pulse is the interval at which a link scans for the addresses on its node, and reports them to its peers.
-	Pulse = 500 * time.Millisecond
-	// Memory is how long an address counts as present after it was last seen.
-	Memory = 4 * Pulse
+	// ScanInterval is the interval at which a link scans for the addresses on its node, and reports them to its peers.
+	ScanInterval = 500 * time.Millisecond
+	// PresenceTTL is how long an address counts as present after it was last seen.
+	PresenceTTL = 4 * ScanInterval
 )
 
-// Here is the node name that AddressTable uses for the link's own node.
-const Here = ""
+// OwnNode is the node name that AddressTable uses for the link's own node.
+const OwnNode = ""
 
 // AddressTable records on which node, and when, each address was last seen. It is not safe for concurrent use.
 type AddressTable map[netip.Addr]lastSeen
@@ -31,7 +31,7 @@ type lastSeen struct {
 // the link's own node, because the report may be about an instance that has stopped since.
 func (s AddressTable) Record(address netip.Addr, node string, now time.Time) (moved bool) {
 	last, known := s[address]
-	if node != Here && last.node == Here && s.Present(address, now) {
+	if node != OwnNode && last.node == OwnNode && s.Present(address, now) {
 		return false
 	}
 	s[address] = lastSeen{node, now}
@@ -41,13 +41,13 @@ func (s AddressTable) Record(address netip.Addr, node string, now time.Time) (mo
 // Present reports whether address was recently seen on any node.
 func (s AddressTable) Present(address netip.Addr, now time.Time) bool {
 	last, known := s[address]
-	return known && now.Sub(last.time) < Memory
+	return known && now.Sub(last.time) < PresenceTTL
 }
 
 // Local returns the addresses that are present on the link's own node.
 func (s AddressTable) Local(now time.Time) (all []netip.Addr) {
 	for address, last := range s {
-		if last.node == Here && s.Present(address, now) {
+		if last.node == OwnNode && s.Present(address, now) {
 			all = append(all, address)
 		}
 	}
@@ -60,7 +60,7 @@ func (s AddressTable) Forget(c Config) (dropped []netip.Addr) {
 		peerIndex := slices.IndexFunc(c.Peers, func(p Peer) bool { return p.Node == last.node })
 		isOnPeerNode := peerIndex >= 0
 		isPeerAddress := isOnPeerNode && c.Peers[peerIndex].Own == address // the address of the peer link itself
-		isServiceAddress := (isOnPeerNode || last.node == Here) && slices.Contains(c.Addresses, address)
+		isServiceAddress := (isOnPeerNode || last.node == OwnNode) && slices.Contains(c.Addresses, address)
 		if !isPeerAddress && !isServiceAddress {
 			delete(s, address)
 			dropped = append(dropped, address)

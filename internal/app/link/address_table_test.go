@@ -20,7 +20,7 @@ func TestRouteFollowsAnAddressOnlyAfterItHasLeftTheOwnNode(t *testing.T) {
 		after time.Duration
 		moved bool
 	}{
-		{"m2", 0, true}, {"m2", Pulse, false}, {Here, 2 * Pulse, true}, {"m2", 3 * Pulse, false}, {"m3", 2*Pulse + Memory, true},
+		{"m2", 0, true}, {"m2", ScanInterval, false}, {OwnNode, 2 * ScanInterval, true}, {"m2", 3 * ScanInterval, false}, {"m3", 2*ScanInterval + PresenceTTL, true},
 	} {
 		if got := s.Record(first, step.node, start.Add(step.after)); got != step.moved {
 			t.Errorf("seen on %q after %s: moved is %t", step.node, step.after, got)
@@ -32,13 +32,13 @@ func TestNameLosesTheReplicasThatAreNotSeenUnlessNoneIs(t *testing.T) {
 	s := AddressTable{}
 	both := []netip.Addr{first, second}
 	s.Record(first, "m2", start)
-	s.Record(second, Here, start.Add(Pulse))
-	for after, want := range map[time.Duration][]netip.Addr{Pulse: both, Memory: {second}, 2 * Memory: both} {
+	s.Record(second, OwnNode, start.Add(ScanInterval))
+	for after, want := range map[time.Duration][]netip.Addr{ScanInterval: both, PresenceTTL: {second}, 2 * PresenceTTL: both} {
 		if got := s.Resolve(both, start.Add(after)); !slices.Equal(got, want) {
 			t.Errorf("after %s: %v, want %v", after, got, want)
 		}
 	}
-	if got := s.Local(start.Add(Pulse)); !slices.Equal(got, []netip.Addr{second}) {
+	if got := s.Local(start.Add(ScanInterval)); !slices.Equal(got, []netip.Addr{second}) {
 		t.Errorf("it reports %v", got)
 	}
 }

@@ -58,9 +58,9 @@ type Peer struct {
 	Away bool
 }
 
-// After returns c with the missing keys of offline (Away) peers filled in from the previous configuration, so that a peer can reconnect without an
+// WithKeysFrom returns c with the missing keys of offline (Away) peers filled in from the previous configuration, so that a peer can reconnect without an
 // apply when its node returns. An offline peer without a key is dropped if the previous configuration doesn't list it.
-func (c Config) After(previous Config) Config {
+func (c Config) WithKeysFrom(previous Config) Config {
 	var peers []Peer
 	for _, peer := range c.Peers {
 		if peer.Away && peer.Key == "" {

@@ -25,8 +25,8 @@ func NewMTUDiscovery() *MTUDiscovery {
 	return &MTUDiscovery{MTU: mtus[0], lostProbes: map[string]int{}}
 }
 
-// RecordWire lowers the MTU to fit the path MTU that the kernel has discovered for a peer, but not below the smallest of mtus.
-func (f *MTUDiscovery) RecordWire(mtu int) {
+// RecordPathMTU lowers the MTU to fit the path MTU that the kernel has discovered for a peer, but not below the smallest of mtus.
+func (f *MTUDiscovery) RecordPathMTU(mtu int) {
 	f.MTU = min(f.MTU, max(mtu-Overhead, slices.Min(mtus)))
 }
 

@@ -21,7 +21,7 @@ func TestATunnelFitsItsWire(t *testing.T) {
 	} {
 		f := NewMTUDiscovery()
 		for range 100 {
-			f.RecordWire(c.told)
+			f.RecordPathMTU(c.told)
 			f.RecordProbe("m2", c.isHeard, f.MTU+Overhead <= c.passes)
 			f.RecordProbe("m3", true, true)
 		}
@@ -35,7 +35,7 @@ func TestALinkKeepsTheKeyOfANodeThatIsAway(t *testing.T) {
 	former := Config{Peers: []Peer{{Node: "m2", Key: "old"}, {Node: "m3", Key: "three"}, {Node: "given up", Key: "four"}}}
 	next := Config{Peers: []Peer{{Node: "m2", Key: "new"}, {Node: "m3", Away: true}, {Node: "never seen", Away: true}}}
 	want := []Peer{{Node: "m2", Key: "new"}, {Node: "m3", Key: "three", Away: true}}
-	if got := next.After(former).Peers; !slices.Equal(got, want) {
+	if got := next.WithKeysFrom(former).Peers; !slices.Equal(got, want) {
 		t.Errorf("the peers are %+v", got)
 	}
 }

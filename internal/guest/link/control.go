@@ -46,7 +46,7 @@ func runClient(command string) error {
 		return fmt.Errorf("unknown command %q", command)
 	}
 
-	for end := time.Now().Add(commandTimeout); ; time.Sleep(link.Pulse / 5) {
+	for end := time.Now().Add(commandTimeout); ; time.Sleep(link.ScanInterval / 5) {
 		status, err := sendRequest(req)
 		if err != nil {
 			return err
@@ -90,7 +90,7 @@ func (n *node) serveCommands() error {
 		var resp response
 		err = errors.Join(connection.SetDeadline(time.Now().Add(commandTimeout)), json.NewDecoder(connection).Decode(&req))
 		if err == nil && req.Config != nil {
-			next := req.Config.After(n.currentConfig())
+			next := req.Config.WithKeysFrom(n.currentConfig())
 			err = errors.Join(n.configure(next), saveJSON(configFile, next))
 		}
 		if err != nil {

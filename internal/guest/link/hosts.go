@@ -40,7 +40,7 @@ func (n *node) exchangeHosts() error {
 }
 
 func (n *node) sendHosts(socket *net.UDPConn) {
-	for range time.Tick(link.Pulse) {
+	for range time.Tick(link.ScanInterval) {
 		for _, datagram := range n.learnHosts() {
 			for _, peer := range n.currentConfig().Peers {
 				_, _ = socket.WriteToUDPAddrPort(datagram, netip.AddrPortFrom(peer.Own, hostsPort)) // if this fails, the next pulse sends it again
@@ -71,7 +71,7 @@ func (n *node) learnHosts() [][]byte {
 func (n *node) leasedName(address netip.Addr) string {
 	reverse, _ := dns.ReverseAddr(address.String()) // can't fail for a valid address
 	question := new(dns.Msg).SetQuestion(reverse, dns.TypePTR)
-	client := dns.Client{Timeout: link.Pulse / 5}
+	client := dns.Client{Timeout: link.ScanInterval / 5}
 
 	reply, _, err := client.Exchange(question, netip.AddrPortFrom(n.Gateway, 53).String())
 	if err != nil || len(reply.Answer) == 0 {

@@ -2,7 +2,7 @@
 
 // Command link is the only process in a link: a small container that runs on each node, attached to the bridge of a stack or of a homelabops_network. A
 // link answers DNS queries for the names of replicas, and forwards packets for instances on other nodes through a tunnel to the links on those nodes, its
-// peers. It finds the addresses on its own node with ARP, and reports them to its peers at every "pulse" (link.Pulse).
+// peers. It finds the addresses on its own node with ARP, and reports them to its peers at every "pulse" (link.ScanInterval).
 //
 // With an argument, the command is a client that controls the running process. The imported package link (internal/app/link) contains the definitions that
 // this command shares with the provider.

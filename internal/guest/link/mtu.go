@@ -53,14 +53,14 @@ func (n *node) discoverMTU() error {
 // sendProbes runs once per pulse: it evaluates the last probes, lowers the MTU if necessary, and sends the next probes.
 func (n *node) sendProbes(socket *net.UDPConn, answered *sync.Map) {
 	discovery := link.NewMTUDiscovery()
-	for range time.Tick(link.Pulse) {
+	for range time.Tick(link.ScanInterval) {
 		before := discovery.MTU
 		peers := n.currentConfig().Peers
 		for _, peer := range peers {
 			_, passed := answered.LoadAndDelete(peer.Own)
 			discovery.RecordProbe(peer.Node, n.isPeerAlive(peer), passed)
 			if mtu, err := pathMTU(peer.Endpoint); err == nil {
-				discovery.RecordWire(mtu)
+				discovery.RecordPathMTU(mtu)
 			}
 		}
 

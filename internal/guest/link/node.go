@@ -126,7 +126,7 @@ func (n *node) recordLocal(address netip.Addr) error {
 		n.ready.RecordArrival(address, now)
 		n.requestReport()
 	}
-	if !n.locations.Record(address, link.Here, now) || n.tunnel == nil {
+	if !n.locations.Record(address, link.OwnNode, now) || n.tunnel == nil {
 		return nil
 	}
 	n.requestReport()

@@ -35,7 +35,7 @@ func (n *node) watchBridge() error {
 	}
 
 	go func() {
-		for ; ; time.Sleep(link.Pulse) {
+		for ; ; time.Sleep(link.ScanInterval) {
 			for _, address := range n.currentConfig().Addresses {
 				_ = client.Request(address) // if this fails, the next pulse tries again
 			}
@@ -115,7 +115,7 @@ func (n *node) exchangeReports() error {
 
 // sendReports sends a report to every peer at each pulse, and whenever requestReport is called.
 func (n *node) sendReports(socket *net.UDPConn) {
-	pulse := time.Tick(link.Pulse)
+	pulse := time.Tick(link.ScanInterval)
 	for {
 		select {
 		case <-pulse:

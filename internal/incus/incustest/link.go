@@ -36,7 +36,7 @@ func (s *Server) runLink(name, command string, streams Streams) error {
 	if command == link.Configure {
 		var next link.Config
 		err = json.Unmarshal(input, &next)
-		i.link = next.After(i.link)
+		i.link = next.WithKeysFrom(i.link)
 	}
 
 	status := link.Status{Key: fakePublicKey(i)}
