@@ -137,7 +137,7 @@ func (e *Engine) probeOldInstance(ctx context.Context, a Planned, i *inventory.I
 
 	probeCtx, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
-	return e.withOpenPorts(ctx, a, i, e.probePages(probeCtx, i, recorded, page.SurveyLimit))
+	return e.withOpenPorts(ctx, a, i, e.probePages(probeCtx, i, recorded, page.BaselineTimeout))
 }
 
 // isPartlyDown reports whether an earlier apply has stopped an instance that will run after the update.
@@ -193,7 +193,7 @@ func (r *run) baselineOf(ctx context.Context, rep *replica, partlyDown bool) pag
 	pages := r.pagesToProbe(r.asPlanned(), old, recordedPages(old)).WithRetry()
 	baseline := r.probeOldInstance(ctx, r.asPlanned(), old, pages, partlyDown, retry.ReadBackTimeout)
 	for _, p := range baseline.Broken() {
-		if recordedPages(old).On(p.Port).Works() {
+		if recordedPages(old).OnPort(p.Port).Works() {
 			r.warn(health.NoPageTitle, "the %s of %s %s before the update, so it can't judge the new version. Look at it yourself.",
 				p, old.Name, p.ResponseText())
 		}

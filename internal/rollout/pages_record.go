@@ -63,14 +63,14 @@ func (r *run) finalPages(ctx context.Context, rep *replica) (all page.Pages) {
 	}
 
 	for _, p := range r.pagesToProbe(r.asPlanned(), i, known) {
-		switch response := rep.next.PageResults.Answers.On(p.Port); {
+		switch response := rep.next.PageResults.Answers.OnPort(p.Port); {
 		case response.Port != 0: // the health gate has a response from this port
 			all = append(all, response)
 		case r.group.pageTimedOut:
 			all = append(all, p)
 		default:
 			all = append(all, r.probePages(ctx, i, page.Pages{p}, retry.PagesTimeout)...)
-			r.group.pageTimedOut = all.On(p.Port).IsOpen() // IsOpen: the request is still unanswered
+			r.group.pageTimedOut = all.OnPort(p.Port).IsPending() // IsPending: the request is still unanswered
 		}
 	}
 	return all

@@ -20,10 +20,10 @@ type Protocol string
 
 // Values of Protocol.
 const (
-	HTTP   Protocol = "http"
-	HTTPS  Protocol = "https"
-	Silent Protocol = "silent" // the port has sent nothing at one probe, which can happen while a web server starts
-	Other  Protocol = "other"  // the port doesn't speak HTTP, and is not probed again
+	HTTP    Protocol = "http"
+	HTTPS   Protocol = "https"
+	Silent  Protocol = "silent" // the port has sent nothing at one probe, which can happen while a web server starts
+	NotHTTP Protocol = "other"  // the port doesn't speak HTTP, and is not probed again
 )
 
 // Proxy indicates whether a service forwards requests to a backend in another stack or App. If so, a failing page may not be the service's own fault.
@@ -52,7 +52,7 @@ type Page struct {
 	Target string `json:"target,omitempty"`
 
 	Size          int  `json:"size,omitempty"`        // size of the body, rounded to two significant digits
-	IsCut         bool `json:"-"`                     // the body was not read completely, so it is larger than Size
+	IsTruncated   bool `json:"-"`                     // the body was not read completely, so it is larger than Size
 	HasErrorTitle bool `json:"error_title,omitempty"` // the HTML title has a word such as "error"
 
 	// NeedsTCP and NeedsUDP are set if the new version must keep the port open, because the configuration names it and the old version listens on
@@ -60,31 +60,31 @@ type Page struct {
 	NeedsTCP bool `json:"tcp,omitempty"`
 	NeedsUDP bool `json:"udp,omitempty"`
 
-	// Complaint is the text of an error page. It may be the only place where the cause of a failure is shown, but it may also contain a secret.
-	Complaint string `json:"-"`
+	// ErrorText is the text of an error page. It may be the only place where the cause of a failure is shown, but it may also contain a secret.
+	ErrorText string `json:"-"`
 	// Failure is the reason why there is no response.
 	Failure error `json:"-"`
 
 	isUnfinished bool // the probe ended before there was a response for this page
-	forceRequest bool // request the page even if it has denied access; see Page.IsGuarded
+	forceRequest bool // request the page even if it has denied access; see Page.DeniesAccess
 }
 
-// IsGuarded reports whether the response denied access, so that the service may count further requests as failed logins. For such a page, later
+// DeniesAccess reports whether the response denied access, so that the service may count further requests as failed logins. For such a page, later
 // probes only open a connection; see Pages.WithRetry for the exception.
-func (p Page) IsGuarded() bool {
+func (p Page) DeniesAccess() bool {
 	return p.Status == http.StatusUnauthorized || p.Status == http.StatusForbidden || p.Status == http.StatusTooManyRequests
 }
 
 // MayBeOfBackend reports whether another stack or App may be the cause if the page fails.
 func (p Page) MayBeOfBackend() bool {
 	if p.Proxy == Relay {
-		return p.Status > 0 || p.IsOpen() // any response, or a pending request
+		return p.Status > 0 || p.IsPending() // any response, or a pending request
 	}
 	return p.Proxy == Gateway && p.Status >= http.StatusBadGateway && p.Status <= http.StatusGatewayTimeout
 }
 
-// IsOpen reports whether the request is still pending: a web server has received it, but has not responded within the timeout.
-func (p Page) IsOpen() bool {
+// IsPending reports whether the request is still pending: a web server has received it, but has not responded within the timeout.
+func (p Page) IsPending() bool {
 	return p.speaksHTTP() && errors.Is(p.Failure, context.DeadlineExceeded) && !errors.As(p.Failure, new(dialError))
 }
 
@@ -108,7 +108,7 @@ func (p Page) ResponseText() string {
 // Result is like ResponseText, but adds the reason if there was no response.
 func (p Page) Result() string {
 	switch {
-	case p.IsOpen():
+	case p.IsPending():
 		return "has not answered yet"
 	case p.Failure != nil:
 		return fmt.Sprintf("%s: %s", p.ResponseText(), p.Failure)
@@ -139,7 +139,7 @@ func (all Pages) Text() string {
 	return string(text)
 }
 
-// WithRetry returns a copy in which each guarded page (see Page.IsGuarded) is requested once more by the next probe.
+// WithRetry returns a copy in which each guarded page (see Page.DeniesAccess) is requested once more by the next probe.
 func (all Pages) WithRetry() Pages {
 	all = slices.Clone(all)
 	for n := range all {
@@ -150,14 +150,14 @@ func (all Pages) WithRetry() Pages {
 
 // HaveSameResponses reports whether both lists have the same statuses and the same error texts.
 func (all Pages) HaveSameResponses(other Pages) bool {
-	return slices.EqualFunc(all, other, func(a, b Page) bool { return a.Status == b.Status && a.Complaint == b.Complaint })
+	return slices.EqualFunc(all, other, func(a, b Page) bool { return a.Status == b.Status && a.ErrorText == b.ErrorText })
 }
 
 // Updated returns a copy in which each page is replaced by the page of newer for the same port, if that page works.
 func (all Pages) Updated(newer Pages) Pages {
 	all = slices.Clone(all)
 	for n, p := range all {
-		if page := newer.On(p.Port); page.Works() {
+		if page := newer.OnPort(p.Port); page.Works() {
 			all[n] = page
 		}
 	}
@@ -211,8 +211,8 @@ func (all Pages) Broken() Pages {
 	return slices.DeleteFunc(slices.Clone(all), func(p Page) bool { return p.Works() || !p.speaksHTTP() })
 }
 
-// On returns the page of a port, or the zero value.
-func (all Pages) On(port int) Page {
+// OnPort returns the page of a port, or the zero value.
+func (all Pages) OnPort(port int) Page {
 	if at := slices.IndexFunc(all, func(p Page) bool { return p.Port == port }); at >= 0 {
 		return all[at]
 	}
@@ -230,5 +230,5 @@ func (p Page) IsMissing() bool { return p.Status == http.StatusNotFound || p.Sta
 
 // IsAvailable reports whether a user can get the page, possibly after logging in.
 func (p Page) IsAvailable() bool {
-	return p.IsGuarded() || (p.Works() && p.Status < http.StatusBadRequest)
+	return p.DeniesAccess() || (p.Works() && p.Status < http.StatusBadRequest)
 }

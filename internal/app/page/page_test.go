@@ -7,7 +7,7 @@ import (
 
 func TestWhatIsAsked(t *testing.T) {
 	answered := Page{Port: 80, Path: "/", Protocol: HTTP, Alias: "a.test", Status: 200, Target: "/a"}
-	mute := Page{Port: 81, Path: "/", Protocol: Other}
+	mute := Page{Port: 81, Path: "/", Protocol: NotHTTP}
 
 	for name, c := range map[string]struct {
 		settings Settings

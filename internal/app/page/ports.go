@@ -41,11 +41,11 @@ func (s Settings) Pages(previous Pages) (all Pages) {
 	}
 
 	for _, port := range s.Ports {
-		isListed := all.On(port).Port != 0
+		isListed := all.OnPort(port).Port != 0
 		if isListed || IsForOtherProtocol(port) || len(all) == maxPorts {
 			continue
 		}
-		all = append(all, s.pageOn(port, previous.On(port)))
+		all = append(all, s.pageOn(port, previous.OnPort(port)))
 	}
 	previouslyOpen := previous.Required()
 	return all.Requiring(s.Named, previouslyOpen)
@@ -56,8 +56,8 @@ func (s Settings) Pages(previous Pages) (all Pages) {
 func (all Pages) Requiring(named, open sockets.Ports) Pages {
 	all = slices.Clone(all)
 	for _, port := range slices.Concat(named.TCP, named.UDP) {
-		if isListed := all.On(port).Port != 0; !isListed {
-			all = append(all, Page{Port: port, Protocol: Other}) // Other keeps the port from being probed
+		if isListed := all.OnPort(port).Port != 0; !isListed {
+			all = append(all, Page{Port: port, Protocol: NotHTTP}) // Other keeps the port from being probed
 		}
 	}
 
@@ -83,7 +83,7 @@ func (all Pages) Required() (ports sockets.Ports) {
 
 // Cover reports whether each of the given ports has a working page, which proves that it is open. A page proves nothing about a UDP port.
 func (all Pages) Cover(ports sockets.Ports) bool {
-	return len(ports.UDP) == 0 && !slices.ContainsFunc(ports.TCP, func(port int) bool { return !all.On(port).Works() })
+	return len(ports.UDP) == 0 && !slices.ContainsFunc(ports.TCP, func(port int) bool { return !all.OnPort(port).Works() })
 }
 
 // pageOn returns the page to probe on a port. previous is the earlier result for that port, or the zero value.
@@ -91,7 +91,7 @@ func (s Settings) pageOn(port int, previous Page) Page {
 	p := Page{Port: port, Path: cmp.Or(s.Path, "/"), Host: s.Host, Proxy: s.Proxy}
 
 	// Detect the protocol again if the user has asked for the check, or if Requiring has added the port without probing it.
-	if previous.Protocol == Other && (s.Mode == Requested || previous.Path == "") {
+	if previous.Protocol == NotHTTP && (s.Mode == Requested || previous.Path == "") {
 		return p
 	}
 

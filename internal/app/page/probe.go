@@ -68,7 +68,7 @@ func (v *BackgroundProbe) run(ctx context.Context, dial Dial, timeout time.Durat
 		v.set(n, p.withoutResponse(context.DeadlineExceeded))
 		p = p.probe(ctx, dial, timeout)
 		v.set(n, p)
-		requestPending = p.IsOpen()
+		requestPending = p.IsPending()
 	}
 }
 
@@ -77,7 +77,7 @@ func (all Pages) probeOrder() []int {
 	var first, last []int
 	for n, p := range all {
 		switch {
-		case p.Protocol == Other: // not a web port
+		case p.Protocol == NotHTTP: // not a web port
 		case p.Protocol != "" && p.Status == 0: // probed before, without a response
 			last = append(last, n)
 		default:

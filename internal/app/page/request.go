@@ -30,8 +30,8 @@ var (
 const Agent = "homelabops-page-check"
 
 const (
-	// SurveyLimit is the timeout for a request that records the baseline. It also caps the timeout for a port whose protocol is still unknown.
-	SurveyLimit = 5 * time.Second
+	// BaselineTimeout is the timeout for a request that records the baseline. It also caps the timeout for a port whose protocol is still unknown.
+	BaselineTimeout = 5 * time.Second
 	// CheckTimeout is the timeout for a request in a single check against the baseline.
 	CheckTimeout = 30 * time.Second
 
@@ -60,13 +60,13 @@ func (p Page) probe(ctx context.Context, dial Dial, timeout time.Duration) Page 
 	// Applications such as MediaWiki redirect to the host name in their settings. Repeat the request to the same instance with that name. If the
 	// instance serves the page then, the name is the service's own, and is remembered as Alias.
 	host, _, _ := strings.Cut(current.Target, "/") // empty unless the redirects lead to another host
-	if host == "" || current.IsGuarded() {
+	if host == "" || current.DeniesAccess() {
 		return current
 	}
 	withAlias := current
 	withAlias.Alias = host
 	withAlias, err = withAlias.request(ctx, dial, timeout)
-	isServed := withAlias.Status < http.StatusMultipleChoices || withAlias.IsGuarded() // the page itself, or a demand to log in
+	isServed := withAlias.Status < http.StatusMultipleChoices || withAlias.DeniesAccess() // the page itself, or a demand to log in
 	if err != nil || !isServed {
 		return current
 	}
@@ -76,11 +76,11 @@ func (p Page) probe(ctx context.Context, dial Dial, timeout time.Duration) Page 
 // request returns the page with its current response, or an error if there is no response. It tries the more likely of HTTP and HTTPS first, and
 // falls back to the other. The returned Page has the detected protocol even if there is an error.
 func (p Page) request(ctx context.Context, dial Dial, timeout time.Duration) (Page, error) {
-	if p.IsGuarded() && !p.forceRequest { // access was denied last time, and another request could count as a failed login
+	if p.DeniesAccess() && !p.forceRequest { // access was denied last time, and another request could count as a failed login
 		return p, p.connectOnly(ctx, dial)
 	}
 	if !p.speaksHTTP() {
-		timeout = min(timeout, SurveyLimit)
+		timeout = min(timeout, BaselineTimeout)
 	}
 
 	likely, unlikely := HTTP, HTTPS
@@ -118,7 +118,7 @@ func (p Page) request(ctx context.Context, dial Dial, timeout time.Duration) (Pa
 	case errors.As(secondErr, &headerErr) && string(headerErr.RecordHeader[:]) == "HTTP/": // a plain HTTP server has rejected the handshake
 		firstTry.Protocol = HTTP
 	case p.Protocol == Silent, errors.Is(errors.Join(err, secondErr), errNotHTTP): // silent for the second time, or another protocol
-		firstTry.Protocol = Other
+		firstTry.Protocol = NotHTTP
 	default:
 		firstTry.Protocol = Silent
 	}
@@ -189,10 +189,10 @@ func (p Page) fetch(ctx context.Context, dial Dial, protocol Protocol, timeout t
 func (p Page) withResponse(response reply) Page {
 	p.Status = response.status
 	p.Size = roundSize(len(response.body))
-	p.IsCut = response.isTruncated
+	p.IsTruncated = response.isTruncated
 	p.HasErrorTitle = response.hasErrorTitle()
 	if !p.Works() || p.IsMissing() || p.HasErrorTitle {
-		p.Complaint = response.visibleText()
+		p.ErrorText = response.visibleText()
 	}
 	return p
 }

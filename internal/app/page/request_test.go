@@ -114,8 +114,8 @@ func TestSurvey(t *testing.T) {
 				return new(net.Dialer).DialContext(ctx, "tcp", address)
 			}
 
-			found := ProbeAll(t.Context(), dial, Pages{{Port: 80, Path: "/"}}, SurveyLimit)
-			p := Parse(found.Text()).On(80)
+			found := ProbeAll(t.Context(), dial, Pages{{Port: 80, Path: "/"}}, BaselineTimeout)
+			p := Parse(found.Text()).OnPort(80)
 			if got := strings.TrimSpace(fmt.Sprintln(p.Protocol, p.Status, p.Target, p.Alias)); got != c.want {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
@@ -130,7 +130,7 @@ func TestSurvey(t *testing.T) {
 				}
 			}
 			if !p.speaksHTTP() {
-				ProbeAll(t.Context(), dial, found, SurveyLimit)
+				ProbeAll(t.Context(), dial, found, BaselineTimeout)
 				if connections.Load() > 0 {
 					t.Error("the port is asked again")
 				}
@@ -197,7 +197,7 @@ func TestRequestsDoNoHarm(t *testing.T) {
 
 			found := ProbeAll(t.Context(), dial, Pages{{Port: 80, Path: "/"}, {Port: 8443, Path: "/"}}, 2*time.Second)
 			if c.again != nil {
-				ProbeAll(t.Context(), dial, c.again(found), SurveyLimit)
+				ProbeAll(t.Context(), dial, c.again(found), BaselineTimeout)
 			}
 			if got := requests.Load(); got != c.want {
 				t.Errorf("the service got %d requests, want %d", got, c.want)

@@ -24,7 +24,7 @@ func (v *Verdict) checkPortOpen(e Evidence, before page.Page) {
 	addClosedFault := func(name string) {
 		v.Faults = append(v.Faults, Finding{Port: before.Port, Text: "it doesn't listen on port " + name + " any more", IsClosed: true})
 	}
-	wasRequested := before.Works() && e.Answers.On(before.Port).Port != 0 // a port without a page gives the zero Page
+	wasRequested := before.Works() && e.Answers.OnPort(before.Port).Port != 0 // a port without a page gives the zero Page
 	if before.NeedsTCP && !wasRequested && !slices.Contains(e.Open.TCP, before.Port) {
 		addClosedFault(fmt.Sprint(before.Port))
 	}
@@ -38,7 +38,7 @@ func (v *Verdict) comparePage(e Evidence, before, after page.Page) {
 	isClosed := errors.Is(after.Failure, page.ErrClosed)
 	addFinding := func(list *[]Finding, format string, args ...any) {
 		text := fmt.Sprintf("its %s ", after) + fmt.Sprintf(format, args...)
-		*list = append(*list, Finding{Port: after.Port, Text: text, IsClosed: isClosed, Complaint: after.Complaint})
+		*list = append(*list, Finding{Port: after.Port, Text: text, IsClosed: isClosed, Complaint: after.ErrorText})
 	}
 
 	// Don't blame the new version for a failure that may come from a backend that is down.
@@ -55,7 +55,7 @@ func (v *Verdict) comparePage(e Evidence, before, after page.Page) {
 	case !before.IsAvailable(), hasMovedToLogin(before, after): // no finding: there is nothing to compare with, or the page now requires a login
 	case before.IsSuccess() && after.IsMissing(): // from 2xx to 404 or 410
 		addFinding(faults, "%s, but the old version answered %d", after.ResponseText(), before.Status)
-	case !after.IsAvailable(), after.Status == http.StatusForbidden && !before.IsGuarded(): // another 4xx, or access is newly forbidden
+	case !after.IsAvailable(), after.Status == http.StatusForbidden && !before.DeniesAccess(): // another 4xx, or access is newly forbidden
 		addFinding(&v.Doubts, "%s, but the old version answered %d", after.ResponseText(), before.Status)
 	case hasShrunk(before, after) && after.HasErrorTitle && !before.HasErrorTitle:
 		addFinding(faults, "is an error page, and has shrunk from about %d to %d bytes", before.Size, after.Size)
@@ -87,5 +87,5 @@ func hasMovedToLogin(before, after page.Page) bool {
 // JavaScript application, because their size means nothing.
 func hasShrunk(before, after page.Page) bool {
 	const minSize = 1000
-	return before.IsSuccess() && after.IsSuccess() && !after.IsCut && before.Size >= minSize && after.Size <= before.Size/4
+	return before.IsSuccess() && after.IsSuccess() && !after.IsTruncated && before.Size >= minSize && after.Size <= before.Size/4
 }

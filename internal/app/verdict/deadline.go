@@ -63,7 +63,7 @@ func deadlineOf(e Evidence, faults []Finding) (time.Time, Timing) {
 // Other failures may still resolve: software that is starting or migrating responds with 502 or 503, or not at all.
 func isIdle(e Evidence, faults []Finding) bool {
 	mayResolve := func(f Finding) bool {
-		response := e.Answers.On(f.Port)
+		response := e.Answers.OnPort(f.Port)
 		return f.IsClosed || response.Status != http.StatusInternalServerError || response.MayBeOfBackend()
 	}
 	if e.IsUnhealthy || len(faults) == 0 || slices.ContainsFunc(faults, mayResolve) {

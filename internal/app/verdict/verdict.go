@@ -58,7 +58,7 @@ func Of(e Evidence) Verdict {
 	var v Verdict
 	for _, before := range e.Before {
 		v.checkPortOpen(e, before)
-		if after := e.Answers.On(before.Port); before.Works() && after.Port != 0 { // Port is 0 if there is no result for the new version
+		if after := e.Answers.OnPort(before.Port); before.Works() && after.Port != 0 { // Port is 0 if there is no result for the new version
 			v.comparePage(e, before, after)
 		}
 	}
@@ -73,7 +73,7 @@ func Of(e Evidence) Verdict {
 
 // NeedsDown reports whether the verdict depends on e.Down. That field is slow to determine, so callers fill it in only if necessary.
 func (e Evidence) NeedsDown() bool {
-	return slices.ContainsFunc(Of(e).Faults, func(f Finding) bool { return e.Answers.On(f.Port).MayBeOfBackend() })
+	return slices.ContainsFunc(Of(e).Faults, func(f Finding) bool { return e.Answers.OnPort(f.Port).MayBeOfBackend() })
 }
 
 // Texts returns the text of each finding.

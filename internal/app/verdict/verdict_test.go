@@ -24,7 +24,7 @@ func at(target string) func(*page.Page)  { return func(p *page.Page) { p.Target 
 func sized(bytes int) func(*page.Page)   { return func(p *page.Page) { p.Size = bytes } }
 func failing(err error) func(*page.Page) { return func(p *page.Page) { p.Failure = err } }
 func errorTitle(p *page.Page)            { p.HasErrorTitle = true }
-func cutOff(p *page.Page)                { p.IsCut = true }
+func cutOff(p *page.Page)                { p.IsTruncated = true }
 func unnamed(p *page.Page)               { p.NeedsTCP = false }
 func proxy(p *page.Page)                 { p.Proxy = page.Gateway }
 func relay(p *page.Page)                 { p.Proxy = page.Relay }
@@ -32,8 +32,8 @@ func relay(p *page.Page)                 { p.Proxy = page.Relay }
 var (
 	closed = answer(0, failing(page.ErrClosed))
 	slow   = failing(context.DeadlineExceeded)
-	broker = page.Pages{{Port: 1883, Protocol: page.Other, NeedsTCP: true}}
-	names  = page.Pages{{Port: 53, Protocol: page.Other, NeedsUDP: true}}
+	broker = page.Pages{{Port: 1883, Protocol: page.NotHTTP, NeedsTCP: true}}
+	names  = page.Pages{{Port: 53, Protocol: page.NotHTTP, NeedsUDP: true}}
 	wiki   = []string{"wiki"}
 )
 

@@ -54,7 +54,7 @@ func expandPortRanges(published []app.Published) (all []app.Port) {
 func (s DesiredState) FollowPorts(pages page.Pages, old *inventory.Instance) page.Pages {
 	pages = slices.Clone(pages)
 	for _, oldPort := range expandPortRanges(app.PortsOf(old.Config)) {
-		moved := pages.On(oldPort.Target)
+		moved := pages.OnPort(oldPort.Target)
 		at := slices.IndexFunc(s.publishedPorts("tcp"), func(now app.Port) bool { return now.Listen == oldPort.Listen })
 		// The page stays if its host port is no longer published, if it didn't work before, or if the configuration still mentions its port.
 		if at < 0 || !moved.Works() || slices.Contains(s.NamedPorts().TCP, oldPort.Target) {
@@ -63,7 +63,7 @@ func (s DesiredState) FollowPorts(pages page.Pages, old *inventory.Instance) pag
 
 		moved.Port = s.publishedPorts("tcp")[at].Target
 		moved.NeedsTCP = true
-		moved.NeedsUDP = pages.On(moved.Port).NeedsUDP
+		moved.NeedsUDP = pages.OnPort(moved.Port).NeedsUDP
 		pages = slices.DeleteFunc(pages, func(p page.Page) bool { return p.Port == oldPort.Target || p.Port == moved.Port })
 		pages = append(pages, moved)
 	}

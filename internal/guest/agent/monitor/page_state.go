@@ -39,8 +39,8 @@ func newPageState(i *inventory.Instance, alertPort int) *pageState {
 	recorded := page.Parse(s.recordedTag)
 	s.baseline = slices.Clone(recorded)
 	for n, p := range recorded {
-		// On returns the zero Page if the port is not among the broken ones.
-		if p.Port == alertPort && recorded.Broken().On(p.Port).Port != 0 {
+		// OnPort returns the zero Page if the port is not among the broken ones.
+		if p.Port == alertPort && recorded.Broken().OnPort(p.Port).Port != 0 {
 			s.baseline[n].Status = http.StatusFound // stands for any working response; all we know is that the page used to work
 		}
 	}
@@ -62,7 +62,7 @@ func (s *pageState) evidence(responses page.Pages) verdict.Evidence {
 // updateBaseline makes the responses of a finished probe the new baseline, except for ports that failed or stopped working.
 func (s *pageState) updateBaseline(responses page.Pages, failed []verdict.Finding) {
 	for n, was := range s.baseline {
-		now := responses.On(was.Port)
+		now := responses.OnPort(was.Port)
 		isFaulty := slices.ContainsFunc(failed, func(f verdict.Finding) bool { return f.Port == was.Port })
 		wasProbed := now.Port != 0
 		if wasProbed && !isFaulty && (now.Works() || !was.Works()) {
