@@ -23,7 +23,7 @@ func setUpWorkMeter(lead *run, ctx context.Context) error {
 	usesOutsideData := slices.ContainsFunc(g.runs, func(r *run) bool { return r.want.UsesOutsideData() })
 	signs := func(ctx context.Context) verdict.Work {
 		found := meter.Signs(ctx)
-		found.ReachesOut = found.ReachesOut || usesOutsideData // the group may be waiting for a database that the meter can't see
+		found.HasExternalDB = found.HasExternalDB || usesOutsideData // the group may be waiting for a database that the meter can't see
 		return found
 	}
 

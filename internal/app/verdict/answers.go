@@ -17,18 +17,18 @@ import (
 // checkPortOpen adds a fault if the new version has closed a port that it must keep open. It skips a TCP port whose page was requested, because
 // comparePage covers that case.
 func (v *Verdict) checkPortOpen(e Evidence, before page.Page) {
-	if e.Open == nil { // the open ports are unknown
+	if e.OpenPorts == nil { // the open ports are unknown
 		return
 	}
 
 	addClosedFault := func(name string) {
 		v.Faults = append(v.Faults, Finding{Port: before.Port, Text: "it doesn't listen on port " + name + " any more", IsClosed: true})
 	}
-	wasRequested := before.Works() && e.Answers.OnPort(before.Port).Port != 0 // a port without a page gives the zero Page
-	if before.NeedsTCP && !wasRequested && !slices.Contains(e.Open.TCP, before.Port) {
+	wasRequested := before.Works() && e.Responses.OnPort(before.Port).Port != 0 // a port without a page gives the zero Page
+	if before.NeedsTCP && !wasRequested && !slices.Contains(e.OpenPorts.TCP, before.Port) {
 		addClosedFault(fmt.Sprint(before.Port))
 	}
-	if before.NeedsUDP && !slices.Contains(e.Open.UDP, before.Port) {
+	if before.NeedsUDP && !slices.Contains(e.OpenPorts.UDP, before.Port) {
 		addClosedFault(fmt.Sprint(before.Port, "/udp"))
 	}
 }
@@ -38,12 +38,12 @@ func (v *Verdict) comparePage(e Evidence, before, after page.Page) {
 	isClosed := errors.Is(after.Failure, page.ErrClosed)
 	addFinding := func(list *[]Finding, format string, args ...any) {
 		text := fmt.Sprintf("its %s ", after) + fmt.Sprintf(format, args...)
-		*list = append(*list, Finding{Port: after.Port, Text: text, IsClosed: isClosed, Complaint: after.ErrorText})
+		*list = append(*list, Finding{Port: after.Port, Text: text, IsClosed: isClosed, ErrorText: after.ErrorText})
 	}
 
 	// Don't blame the new version for a failure that may come from a backend that is down.
 	faults := &v.Faults
-	if after.MayBeOfBackend() && len(e.Down) > 0 {
+	if after.MayBeOfBackend() && len(e.DownBackends) > 0 {
 		faults = &v.Unjudged
 	}
 
@@ -69,7 +69,7 @@ func (v *Verdict) comparePage(e Evidence, before, after page.Page) {
 
 // servesElsewhere reports whether there is another sign that the new version works: it has its own health check, or some open TCP port.
 func (e Evidence) servesElsewhere() bool {
-	return e.IsChecked || (e.Open != nil && len(e.Open.TCP) > 0)
+	return e.HasHealthCheck || (e.OpenPorts != nil && len(e.OpenPorts.TCP) > 0)
 }
 
 var (

@@ -22,11 +22,11 @@ const (
 type Work struct {
 	// IsQuiet is set if no instance has been much busier during the last IdleLimit than it was before the update.
 	IsQuiet bool
-	// ReachesOut is set if the stack may be waiting for a database outside the stack.
-	ReachesOut bool
-	// Advanced is the time of the last sign of progress, or zero if there was none. Progress means that the stack wrote megabytes more than it did
+	// HasExternalDB is set if the stack may be waiting for a database outside the stack.
+	HasExternalDB bool
+	// LastProgress is the time of the last sign of progress, or zero if there was none. Progress means that the stack wrote megabytes more than it did
 	// before the update, or logged a new step.
-	Advanced time.Time
+	LastProgress time.Time
 }
 
 // Timing is the reason for a deadline.
@@ -42,14 +42,14 @@ const (
 // deadlineOf returns the time at which to give up on the new version, and the reason for that time.
 func deadlineOf(e Evidence, faults []Finding) (time.Time, Timing) {
 	configured := e.Wait.Began.Add(e.Wait.Limit)
-	if !e.Wait.FollowsWork {
+	if !e.Wait.IsAdaptive {
 		return configured, AsSet
 	}
 	if isIdle(e, faults) {
 		return e.Wait.Now, Idle
 	}
 
-	extended := e.Work.Advanced.Add(startupAfterProgress + e.Wait.MinHealthy)
+	extended := e.Work.LastProgress.Add(startupAfterProgress + e.Wait.MinHealthy)
 	if latest := e.Wait.Began.Add(WritingLimit); extended.After(latest) {
 		extended = latest
 	}
@@ -63,13 +63,13 @@ func deadlineOf(e Evidence, faults []Finding) (time.Time, Timing) {
 // Other failures may still resolve: software that is starting or migrating responds with 502 or 503, or not at all.
 func isIdle(e Evidence, faults []Finding) bool {
 	mayResolve := func(f Finding) bool {
-		response := e.Answers.OnPort(f.Port)
+		response := e.Responses.OnPort(f.Port)
 		return f.IsClosed || response.Status != http.StatusInternalServerError || response.MayBeOfBackend()
 	}
 	if e.IsUnhealthy || len(faults) == 0 || slices.ContainsFunc(faults, mayResolve) {
 		return false
 	}
 
-	isUnchanged := e.Wait.Now.Sub(e.Wait.Changed) >= IdleLimit && e.Wait.Now.Sub(e.Work.Advanced) >= IdleLimit
-	return e.Work.IsQuiet && !e.Work.ReachesOut && isUnchanged
+	isUnchanged := e.Wait.Now.Sub(e.Wait.LastChange) >= IdleLimit && e.Wait.Now.Sub(e.Work.LastProgress) >= IdleLimit
+	return e.Work.IsQuiet && !e.Work.HasExternalDB && isUnchanged
 }

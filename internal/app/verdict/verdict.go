@@ -14,13 +14,13 @@ import (
 
 // Evidence is everything that is known about an instance of the new version at one moment.
 type Evidence struct {
-	Before page.Pages // the baseline: the old version's responses and required ports
+	Baseline page.Pages // the baseline: the old version's responses and required ports
 
-	Answers     page.Pages     // the new version's responses
-	Open        *sockets.Ports // the new version's open ports; nil if unknown
-	IsChecked   bool           // the instance has its own health check, which tests more than that it is running
-	IsUnhealthy bool           // the instance fails that health check
-	Down        []string       // the instance's backends (other stacks and Apps) that are down or in a rollout
+	Responses      page.Pages     // the new version's responses
+	OpenPorts      *sockets.Ports // the new version's open ports; nil if unknown
+	HasHealthCheck bool           // the instance has its own health check, which tests more than that it is running
+	IsUnhealthy    bool           // the instance fails that health check
+	DownBackends   []string       // the instance's backends (other stacks and Apps) that are down or in a rollout
 
 	Wait Wait
 	Work Work
@@ -28,11 +28,11 @@ type Evidence struct {
 
 // Wait describes how long the health gate has been waiting for the instance, and how long it may wait.
 type Wait struct {
-	Began, Now  time.Time
-	Changed     time.Time     // when a response last differed from the previous one
-	Limit       time.Duration // the argument healthy_deadline
-	MinHealthy  time.Duration // how long the instance must stay healthy to pass
-	FollowsWork bool          // the user has not set Limit, so the deadline adapts to the stack's activity; see Work
+	Began, Now time.Time
+	LastChange time.Time     // when a response last differed from the previous one
+	Limit      time.Duration // the argument healthy_deadline
+	MinHealthy time.Duration // how long the instance must stay healthy to pass
+	IsAdaptive bool          // the user has not set Limit, so the deadline adapts to the stack's activity; see Work
 }
 
 // Verdict is the result of Of.
@@ -50,21 +50,21 @@ type Finding struct {
 	Port      int
 	Text      string // such as "its page / on port 80 answers 500"
 	IsClosed  bool   // the port is closed
-	Complaint string // the text of the error page, if any; it may contain a secret
+	ErrorText string // the text of the error page, if any; it may contain a secret
 }
 
 // Of compares the evidence with its baseline, and returns the findings and the deadline.
 func Of(e Evidence) Verdict {
 	var v Verdict
-	for _, before := range e.Before {
+	for _, before := range e.Baseline {
 		v.checkPortOpen(e, before)
-		if after := e.Answers.OnPort(before.Port); before.Works() && after.Port != 0 { // Port is 0 if there is no result for the new version
+		if after := e.Responses.OnPort(before.Port); before.Works() && after.Port != 0 { // Port is 0 if there is no result for the new version
 			v.comparePage(e, before, after)
 		}
 	}
 
 	for n := range v.Unjudged {
-		v.Unjudged[n].Text += " while " + strings.Join(e.Down, ", ") + " is down or in a rollout"
+		v.Unjudged[n].Text += " while " + strings.Join(e.DownBackends, ", ") + " is down or in a rollout"
 	}
 
 	v.Deadline, v.Timing = deadlineOf(e, v.Faults)
@@ -73,7 +73,7 @@ func Of(e Evidence) Verdict {
 
 // NeedsDown reports whether the verdict depends on e.Down. That field is slow to determine, so callers fill it in only if necessary.
 func (e Evidence) NeedsDown() bool {
-	return slices.ContainsFunc(Of(e).Faults, func(f Finding) bool { return e.Answers.OnPort(f.Port).MayBeOfBackend() })
+	return slices.ContainsFunc(Of(e).Faults, func(f Finding) bool { return e.Responses.OnPort(f.Port).MayBeOfBackend() })
 }
 
 // Texts returns the text of each finding.

@@ -46,75 +46,75 @@ func TestWhatANewVersionIsHeldTo(t *testing.T) {
 		Evidence // Before is a success, unless it is set
 		want     string
 	}{
-		"the same page":          {Evidence{Answers: answer(200)}, ""},
-		"a server error":         {Evidence{Answers: answer(500)}, "fault: answers 500 Internal Server Error"},
-		"no answer yet":          {Evidence{Answers: answer(0, slow)}, "fault: has not answered yet"},
-		"a page that was broken": {Evidence{Before: answer(500, unnamed), Answers: answer(500)}, ""},
+		"the same page":          {Evidence{Responses: answer(200)}, ""},
+		"a server error":         {Evidence{Responses: answer(500)}, "fault: answers 500 Internal Server Error"},
+		"no answer yet":          {Evidence{Responses: answer(0, slow)}, "fault: has not answered yet"},
+		"a page that was broken": {Evidence{Baseline: answer(500, unnamed), Responses: answer(500)}, ""},
 		"no way to the instance": {Evidence{}, ""},
 
 		"a proxy whose backend is down": {
-			Evidence{Answers: answer(502, proxy), Down: wiki}, "unjudged: answers 502 Bad Gateway while wiki is down or in a rollout",
+			Evidence{Responses: answer(502, proxy), DownBackends: wiki}, "unjudged: answers 502 Bad Gateway while wiki is down or in a rollout",
 		},
 		"a proxy that waits for it": {
-			Evidence{Answers: answer(0, slow, relay), Down: wiki}, "unjudged: has not answered yet while wiki is down or in a rollout",
+			Evidence{Responses: answer(0, slow, relay), DownBackends: wiki}, "unjudged: has not answered yet while wiki is down or in a rollout",
 		},
 		"one that passes an error on": {
-			Evidence{Answers: answer(500, relay), Down: wiki}, "unjudged: answers 500 Internal Server Error while wiki is down or in a rollout",
+			Evidence{Responses: answer(500, relay), DownBackends: wiki}, "unjudged: answers 500 Internal Server Error while wiki is down or in a rollout",
 		},
-		"one that is closed":           {Evidence{Answers: answer(0, failing(page.ErrClosed), relay), Down: wiki}, isClosed},
-		"one that works":               {Evidence{Answers: answer(200, relay), Down: wiki}, ""},
-		"a gateway that is slow":       {Evidence{Answers: answer(0, slow, proxy), Down: wiki}, "fault: has not answered yet"},
-		"a proxy whose backends serve": {Evidence{Answers: answer(504, proxy)}, "fault: answers 504 Gateway Timeout"},
-		"a proxy with its own error":   {Evidence{Answers: answer(500, proxy), Down: wiki}, "fault: answers 500 Internal Server Error"},
-		"no proxy":                     {Evidence{Answers: answer(502), Down: wiki}, "fault: answers 502 Bad Gateway"},
+		"one that is closed":           {Evidence{Responses: answer(0, failing(page.ErrClosed), relay), DownBackends: wiki}, isClosed},
+		"one that works":               {Evidence{Responses: answer(200, relay), DownBackends: wiki}, ""},
+		"a gateway that is slow":       {Evidence{Responses: answer(0, slow, proxy), DownBackends: wiki}, "fault: has not answered yet"},
+		"a proxy whose backends serve": {Evidence{Responses: answer(504, proxy)}, "fault: answers 504 Gateway Timeout"},
+		"a proxy with its own error":   {Evidence{Responses: answer(500, proxy), DownBackends: wiki}, "fault: answers 500 Internal Server Error"},
+		"no proxy":                     {Evidence{Responses: answer(502), DownBackends: wiki}, "fault: answers 502 Bad Gateway"},
 
-		"a port that listens again":   {Evidence{Before: broker, Open: listens(1883)}, ""},
-		"a port that doesn't":         {Evidence{Before: broker, Open: listens(80)}, "fault: it doesn't listen on port 1883 any more"},
-		"unknown ports":               {Evidence{Before: broker}, ""},
-		"UDP that listens again":      {Evidence{Before: names, Open: &sockets.Ports{UDP: []int{53}}}, ""},
-		"UDP that doesn't":            {Evidence{Before: names, Open: listens(53)}, "fault: it doesn't listen on port 53/udp any more"},
-		"a closed page":               {Evidence{Answers: closed, Open: listens(81), IsChecked: true}, isClosed},
-		"a closed page without a way": {Evidence{Open: listens(81)}, "fault: it doesn't listen on port 80 any more"},
-		"the port of a broken page":   {Evidence{Before: answer(500), Answers: closed, Open: listens()}, "fault: it doesn't listen on port 80 any more"},
-		"an unnamed port for another": {Evidence{Before: answer(200, unnamed), Answers: closed, Open: listens(81)}, gone},
-		"an unnamed port and a check": {Evidence{Before: answer(200, unnamed), Answers: closed, IsChecked: true}, gone},
-		"an unnamed port and no more": {Evidence{Before: answer(200, unnamed), Answers: closed, Open: listens()}, isClosed},
-		"an unnamed port and no list": {Evidence{Before: answer(200, unnamed), Answers: closed}, isClosed},
+		"a port that listens again":   {Evidence{Baseline: broker, OpenPorts: listens(1883)}, ""},
+		"a port that doesn't":         {Evidence{Baseline: broker, OpenPorts: listens(80)}, "fault: it doesn't listen on port 1883 any more"},
+		"unknown ports":               {Evidence{Baseline: broker}, ""},
+		"UDP that listens again":      {Evidence{Baseline: names, OpenPorts: &sockets.Ports{UDP: []int{53}}}, ""},
+		"UDP that doesn't":            {Evidence{Baseline: names, OpenPorts: listens(53)}, "fault: it doesn't listen on port 53/udp any more"},
+		"a closed page":               {Evidence{Responses: closed, OpenPorts: listens(81), HasHealthCheck: true}, isClosed},
+		"a closed page without a way": {Evidence{OpenPorts: listens(81)}, "fault: it doesn't listen on port 80 any more"},
+		"the port of a broken page":   {Evidence{Baseline: answer(500), Responses: closed, OpenPorts: listens()}, "fault: it doesn't listen on port 80 any more"},
+		"an unnamed port for another": {Evidence{Baseline: answer(200, unnamed), Responses: closed, OpenPorts: listens(81)}, gone},
+		"an unnamed port and a check": {Evidence{Baseline: answer(200, unnamed), Responses: closed, HasHealthCheck: true}, gone},
+		"an unnamed port and no more": {Evidence{Baseline: answer(200, unnamed), Responses: closed, OpenPorts: listens()}, isClosed},
+		"an unnamed port and no list": {Evidence{Baseline: answer(200, unnamed), Responses: closed}, isClosed},
 		"an error on an unnamed port": {
-			Evidence{Before: answer(200, unnamed), Answers: answer(503), IsChecked: true}, "fault: answers 503 Service Unavailable",
+			Evidence{Baseline: answer(200, unnamed), Responses: answer(503), HasHealthCheck: true}, "fault: answers 503 Service Unavailable",
 		},
 
-		"a missing page":       {Evidence{Answers: answer(404)}, "fault: answers 404 Not Found, but the old version answered 200"},
-		"one that was missing": {Evidence{Before: answer(404), Answers: answer(404)}, ""},
-		"one that was no page": {Evidence{Before: answer(401), Answers: answer(404)}, "doubt: answers 404 Not Found, but the old version answered 401"},
+		"a missing page":       {Evidence{Responses: answer(404)}, "fault: answers 404 Not Found, but the old version answered 200"},
+		"one that was missing": {Evidence{Baseline: answer(404), Responses: answer(404)}, ""},
+		"one that was no page": {Evidence{Baseline: answer(401), Responses: answer(404)}, "doubt: answers 404 Not Found, but the old version answered 401"},
 		"an error page": {
-			Evidence{Answers: answer(200, errorTitle, sized(600))}, "fault: is an error page, and has shrunk from about 10000 to 600 bytes",
+			Evidence{Responses: answer(200, errorTitle, sized(600))}, "fault: is an error page, and has shrunk from about 10000 to 600 bytes",
 		},
-		"only another title": {Evidence{Answers: answer(200, errorTitle, sized(2600))}, ""},
+		"only another title": {Evidence{Responses: answer(200, errorTitle, sized(2600))}, ""},
 		"a title that is no new": {
-			Evidence{Before: answer(200, errorTitle), Answers: answer(200, errorTitle, sized(600))}, "doubt: has shrunk from about 10000 to 600 bytes",
+			Evidence{Baseline: answer(200, errorTitle), Responses: answer(200, errorTitle, sized(600))}, "doubt: has shrunk from about 10000 to 600 bytes",
 		},
 
-		"a collapsed page":      {Evidence{Answers: answer(200, sized(0))}, "doubt: has shrunk from about 10000 to 0 bytes"},
-		"a body that was cut":   {Evidence{Answers: answer(200, sized(0), cutOff)}, ""},
-		"a page that was small": {Evidence{Before: answer(200, sized(900)), Answers: answer(200, sized(2))}, ""},
-		"a new refusal":         {Evidence{Answers: answer(403)}, "doubt: answers 403 Forbidden, but the old version answered 200"},
-		"an old refusal":        {Evidence{Before: answer(401), Answers: answer(403, sized(9))}, ""},
-		"a refusal that ends":   {Evidence{Before: answer(401), Answers: answer(200, sized(9))}, ""},
-		"a refused host":        {Evidence{Answers: answer(400)}, "doubt: answers 400 Bad Request, but the old version answered 200"},
-		"an installer":          {Evidence{Answers: answer(200, at("/install.php"))}, "doubt: ends at /install.php instead of /"},
-		"another start page":    {Evidence{Answers: answer(200, at("/welcome"))}, "doubt: ends at /welcome instead of /"},
-		"a first account":       {Evidence{Answers: answer(200, at("/auth/register"))}, "doubt: ends at /auth/register instead of /"},
+		"a collapsed page":      {Evidence{Responses: answer(200, sized(0))}, "doubt: has shrunk from about 10000 to 0 bytes"},
+		"a body that was cut":   {Evidence{Responses: answer(200, sized(0), cutOff)}, ""},
+		"a page that was small": {Evidence{Baseline: answer(200, sized(900)), Responses: answer(200, sized(2))}, ""},
+		"a new refusal":         {Evidence{Responses: answer(403)}, "doubt: answers 403 Forbidden, but the old version answered 200"},
+		"an old refusal":        {Evidence{Baseline: answer(401), Responses: answer(403, sized(9))}, ""},
+		"a refusal that ends":   {Evidence{Baseline: answer(401), Responses: answer(200, sized(9))}, ""},
+		"a refused host":        {Evidence{Responses: answer(400)}, "doubt: answers 400 Bad Request, but the old version answered 200"},
+		"an installer":          {Evidence{Responses: answer(200, at("/install.php"))}, "doubt: ends at /install.php instead of /"},
+		"another start page":    {Evidence{Responses: answer(200, at("/welcome"))}, "doubt: ends at /welcome instead of /"},
+		"a first account":       {Evidence{Responses: answer(200, at("/auth/register"))}, "doubt: ends at /auth/register instead of /"},
 
-		"a new password":         {Evidence{Answers: answer(401, sized(9))}, ""},
-		"a new form for logins":  {Evidence{Answers: answer(200, at("/users/sign_in"), sized(9))}, ""},
-		"a login in front of it": {Evidence{Answers: answer(404, at("/oauth2/start"))}, ""},
+		"a new password":         {Evidence{Responses: answer(401, sized(9))}, ""},
+		"a new form for logins":  {Evidence{Responses: answer(200, at("/users/sign_in"), sized(9))}, ""},
+		"a login in front of it": {Evidence{Responses: answer(404, at("/oauth2/start"))}, ""},
 		"a login that is missing": {
-			Evidence{Before: answer(200, at("/login")), Answers: answer(404, at("/login"))}, "fault: answers 404 Not Found, but the old version answered 200",
+			Evidence{Baseline: answer(200, at("/login")), Responses: answer(404, at("/login"))}, "fault: answers 404 Not Found, but the old version answered 200",
 		},
 	} {
-		if c.Before == nil {
-			c.Before = answer(200)
+		if c.Baseline == nil {
+			c.Baseline = answer(200)
 		}
 
 		v := Of(c.Evidence)
@@ -129,7 +129,7 @@ func TestWhatANewVersionIsHeldTo(t *testing.T) {
 		}
 
 		unknown, known := c.Evidence, c.Evidence
-		unknown.Down, known.Down = nil, wiki
+		unknown.DownBackends, known.DownBackends = nil, wiki
 		if matters := len(Of(known).Unjudged) > 0; unknown.NeedsDown() != matters {
 			t.Errorf("%s: it matters what is down: %t, but NeedsDown disagrees", name, matters)
 		}
@@ -139,12 +139,12 @@ func TestWhatANewVersionIsHeldTo(t *testing.T) {
 func TestTheDeadlineFollowsTheWork(t *testing.T) {
 	began := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	wrote := func(after time.Duration) func(*Evidence) {
-		return func(e *Evidence) { e.Work = Work{Advanced: began.Add(after)} }
+		return func(e *Evidence) { e.Work = Work{LastProgress: began.Add(after)} }
 	}
 	written := func(edit func(*Evidence)) func(*Evidence) {
 		return func(e *Evidence) {
 			edit(e)
-			e.Wait.FollowsWork = false
+			e.Wait.IsAdaptive = false
 		}
 	}
 	asItIs := func(*Evidence) {}
@@ -156,16 +156,16 @@ func TestTheDeadlineFollowsTheWork(t *testing.T) {
 	}{
 		"idle":                      {asItIs, time.Minute, Idle},
 		"at work, or no counters":   {edit: func(e *Evidence) { e.Work.IsQuiet = false }},
-		"a database outside":        {edit: func(e *Evidence) { e.Work.ReachesOut = true }},
-		"an answer that changes":    {edit: func(e *Evidence) { e.Wait.Changed = began.Add(time.Second) }},
-		"a recent step in the log":  {edit: func(e *Evidence) { e.Work.Advanced = began.Add(time.Second) }},
-		"the error of a backend":    {edit: func(e *Evidence) { e.Answers = answer(500, relay) }},
-		"503":                       {edit: func(e *Evidence) { e.Answers = answer(503) }},
-		"404":                       {edit: func(e *Evidence) { e.Answers = answer(404) }},
-		"a slow answer":             {edit: func(e *Evidence) { e.Answers = answer(0, slow) }},
+		"a database outside":        {edit: func(e *Evidence) { e.Work.HasExternalDB = true }},
+		"an answer that changes":    {edit: func(e *Evidence) { e.Wait.LastChange = began.Add(time.Second) }},
+		"a recent step in the log":  {edit: func(e *Evidence) { e.Work.LastProgress = began.Add(time.Second) }},
+		"the error of a backend":    {edit: func(e *Evidence) { e.Responses = answer(500, relay) }},
+		"503":                       {edit: func(e *Evidence) { e.Responses = answer(503) }},
+		"404":                       {edit: func(e *Evidence) { e.Responses = answer(404) }},
+		"a slow answer":             {edit: func(e *Evidence) { e.Responses = answer(0, slow) }},
 		"its own check fails":       {edit: func(e *Evidence) { e.IsUnhealthy = true }},
-		"no fault":                  {edit: func(e *Evidence) { e.Answers = answer(200) }},
-		"also a closed port":        {edit: func(e *Evidence) { e.Before[0].NeedsUDP, e.Open = true, &sockets.Ports{} }},
+		"no fault":                  {edit: func(e *Evidence) { e.Responses = answer(200) }},
+		"also a closed port":        {edit: func(e *Evidence) { e.Baseline[0].NeedsUDP, e.OpenPorts = true, &sockets.Ports{} }},
 		"writes at the start":       {edit: wrote(3 * time.Minute)},
 		"writes for seven minutes":  {wrote(7 * time.Minute), 8*time.Minute + 10*time.Second, Writing},
 		"writes for ever":           {wrote(29 * time.Minute), 30 * time.Minute, Writing},
@@ -173,8 +173,8 @@ func TestTheDeadlineFollowsTheWork(t *testing.T) {
 		"writes, by the same":       {edit: written(wrote(7 * time.Minute))},
 	} {
 		e := Evidence{
-			Before: answer(200), Answers: answer(500), Work: Work{IsQuiet: true},
-			Wait: Wait{Began: began, Changed: began, Now: began.Add(time.Minute), Limit: 5 * time.Minute, MinHealthy: 10 * time.Second, FollowsWork: true},
+			Baseline: answer(200), Responses: answer(500), Work: Work{IsQuiet: true},
+			Wait: Wait{Began: began, LastChange: began, Now: began.Add(time.Minute), Limit: 5 * time.Minute, MinHealthy: 10 * time.Second, IsAdaptive: true},
 		}
 		c.edit(&e)
 

@@ -83,18 +83,18 @@ func (c *Checker) refreshIfNoAddress(ctx context.Context, s *Monitored) error {
 // gatherEvidence assembles the input for verdict.Of. It reads the open ports and the state of the backends only if the latest responses are inconclusive
 // without them.
 func (c *Checker) gatherEvidence(ctx context.Context, s *Monitored) verdict.Evidence {
-	e := verdict.Evidence{Before: s.baseline(), Answers: s.PageResults.Answers, IsChecked: c.HasRealCheck(s)}
-	e.Wait.Changed = s.PageResults.lastChange
+	e := verdict.Evidence{Baseline: s.baseline(), Responses: s.PageResults.Answers, HasHealthCheck: c.HasRealCheck(s)}
+	e.Wait.LastChange = s.PageResults.lastChange
 
 	// A working page proves that its port is open, so the ports are read only if a page is closed, or a required port has no working page.
-	hasClosedPage := slices.ContainsFunc(e.Answers, func(p page.Page) bool { return errors.Is(p.Failure, page.ErrClosed) })
-	if hasClosedPage || !e.Answers.Cover(e.Before.Required()) {
+	hasClosedPage := slices.ContainsFunc(e.Responses, func(p page.Page) bool { return errors.Is(p.Failure, page.ErrClosed) })
+	if hasClosedPage || !e.Responses.Cover(e.Baseline.Required()) {
 		if open, err := sockets.Open(ctx, c.PageCheck.Files, s.Name); err == nil {
-			e.Open = &open
+			e.OpenPorts = &open
 		}
 	}
 	if e.NeedsDown() { // a backend that has only just come back may still be the cause of an error
-		e.Down = c.PageCheck.DownBackends(ctx, c.Reader.Clock.Now().Add(-retry.BackendGrace))
+		e.DownBackends = c.PageCheck.DownBackends(ctx, c.Reader.Clock.Now().Add(-retry.BackendGrace))
 	}
 	return e
 }
@@ -144,10 +144,10 @@ const maxPageExcerpt = 800
 // withPageExcerpt appends the error text that a failing page displays (its Complaint) to err, with secrets masked.
 func withPageExcerpt(ctx context.Context, instance string, err error) error {
 	var broken PageError
-	if !errors.As(err, &broken) || broken.Complaint == "" {
+	if !errors.As(err, &broken) || broken.ErrorText == "" {
 		return err
 	}
 
-	words := strings.Fields(mask.Quote(ctx, instance, broken.Complaint))
+	words := strings.Fields(mask.Quote(ctx, instance, broken.ErrorText))
 	return fmt.Errorf("%w.\nThe page says: %s", err, mask.Shorten(strings.Join(words, " "), maxPageExcerpt))
 }

@@ -32,7 +32,7 @@ func (t *deadlineAdjuster) adjust(ctx context.Context, e verdict.Evidence) {
 		e.Work = c.MeasureWork(ctx)
 	}
 	e.Wait = verdict.Wait{
-		Began: t.began, Now: c.Reader.Clock.Now(), Changed: e.Wait.Changed, Limit: t.limit, MinHealthy: t.gate.MinHealthy, FollowsWork: c.MeasureWork != nil,
+		Began: t.began, Now: c.Reader.Clock.Now(), LastChange: e.Wait.LastChange, Limit: t.limit, MinHealthy: t.gate.MinHealthy, IsAdaptive: c.MeasureWork != nil,
 	}
 
 	v := verdict.Of(e)

@@ -82,12 +82,12 @@ func (m *Meter) Signs(ctx context.Context) verdict.Work {
 	// signs.Advanced is the time of the last progress: many writes, or a higher step counter in the log of a new instance. Without new progress, it keeps
 	// its earlier value.
 	signs := evaluate(m.samples, computeBaselines(m.baselineSamples))
-	if signs.Advanced.IsZero() {
-		signs.Advanced = m.latestSigns.Advanced
+	if signs.LastProgress.IsZero() {
+		signs.LastProgress = m.latestSigns.LastProgress
 	}
 	for _, i := range instances {
 		if i.IsNew && m.loggedSteps.advances(i.Name, m.readOutput(ctx, i.Name)) {
-			signs.Advanced = latest.at
+			signs.LastProgress = latest.at
 		}
 	}
 	m.latestSigns = signs

@@ -57,7 +57,7 @@ func lastMinute(samples []sample) []sample {
 
 // evaluate derives the signs of work from the result of lastMinute. baselines holds the rates from before the update, keyed by Instance.Replica.
 //
-// In the result, IsQuiet means that all instances could be read for a full minute (verdict.IdleLimit) and none was busy. ReachesOut means that they may
+// In the result, IsQuiet means that all instances could be read for a full minute (verdict.IdleLimit) and none was busy. HasExternalDB means that they may
 // be waiting for a service outside the stack. Advanced is the time of the last sample if an instance writes much more than before, and otherwise zero.
 func evaluate(samples []sample, baselines map[string]rates) verdict.Work {
 	last := samples[len(samples)-1]
@@ -66,7 +66,7 @@ func evaluate(samples []sample, baselines map[string]rates) verdict.Work {
 	signs := verdict.Work{IsQuiet: span >= verdict.IdleLimit}
 	for _, s := range samples {
 		signs.IsQuiet = signs.IsQuiet && s.isComplete
-		signs.ReachesOut = signs.ReachesOut || connectsOutside(s.sockets)
+		signs.HasExternalDB = signs.HasExternalDB || connectsOutside(s.sockets)
 	}
 
 	for i, c := range increases(samples) {
@@ -81,12 +81,12 @@ func evaluate(samples []sample, baselines map[string]rates) verdict.Work {
 
 		writesMuch := current.written >= busyBytes+2*baseline.written
 		if writesMuch {
-			signs.Advanced = last.at
+			signs.LastProgress = last.at
 		}
 		if writesMuch || current.read >= busyBytes+2*baseline.read || current.cpu >= busyCPU.Seconds()+2*baseline.cpu {
 			signs.IsQuiet = false
 		}
-		signs.ReachesOut = signs.ReachesOut || c.failedConnects > 0
+		signs.HasExternalDB = signs.HasExternalDB || c.failedConnects > 0
 	}
 	return signs
 }

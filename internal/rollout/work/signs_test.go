@@ -77,13 +77,13 @@ func TestSignsOfWork(t *testing.T) {
 
 		got := busy
 		switch w := evaluate(samples, map[string]rates{web.Replica: c.usual}); {
-		case w.IsQuiet && !w.Advanced.IsZero():
+		case w.IsQuiet && !w.LastProgress.IsZero():
 			got = "quiet, and writes"
-		case w.ReachesOut:
+		case w.HasExternalDB:
 			got = outside
 		case w.IsQuiet:
 			got = quiet
-		case !w.Advanced.IsZero():
+		case !w.LastProgress.IsZero():
 			got = writes
 		}
 		if got != c.want {

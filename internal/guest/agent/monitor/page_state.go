@@ -56,7 +56,7 @@ func (s *pageState) evidence(responses page.Pages) verdict.Evidence {
 	for n, was := range before {
 		before[n].NeedsTCP = was.NeedsTCP || was.Works()
 	}
-	return verdict.Evidence{Before: before, Answers: responses, Open: s.ports}
+	return verdict.Evidence{Baseline: before, Responses: responses, OpenPorts: s.ports}
 }
 
 // updateBaseline makes the responses of a finished probe the new baseline, except for ports that failed or stopped working.
@@ -74,7 +74,7 @@ func (s *pageState) updateBaseline(responses page.Pages, failed []verdict.Findin
 // downBackends returns the stacks and Apps that are down and may therefore be the cause of a reverse proxy's error response. They have their own
 // alerts, so the proxy needs none. While the proxy's page works, downBackends updates s.backends instead.
 func (s *pageState) downBackends(p project, i *inventory.Instance, e verdict.Evidence, now time.Time) []string {
-	isProxy := slices.ContainsFunc(e.Answers, func(p page.Page) bool { return p.Proxy != page.NoProxy })
+	isProxy := slices.ContainsFunc(e.Responses, func(p page.Page) bool { return p.Proxy != page.NoProxy })
 	if !isProxy {
 		return nil
 	}

@@ -159,7 +159,7 @@ func (m *Monitor) collectProbe(ctx context.Context, p project, i *inventory.Inst
 	}
 
 	evidence := state.evidence(responses)
-	evidence.Down = state.downBackends(p, i, evidence, m.Clock.Now())
+	evidence.DownBackends = state.downBackends(p, i, evidence, m.Clock.Now())
 	found := verdict.Of(evidence)
 	state.faults = found.Faults
 	if !isOver {
