@@ -19,7 +19,7 @@ import (
 // socket withholds. It does nothing unless the Incus project has a socket or the stack refers to one.
 func (f facts) checkSecretLabels(ctx context.Context, e *rollout.Engine) (warnings app.Warnings, err error) {
 	services := f.builder.Project.Services
-	if !slices.ContainsFunc(services, func(s compose.Service) bool { return len(s.Listing().Secret) > 0 }) { // no label contains a secret
+	if !slices.ContainsFunc(services, func(s compose.Service) bool { return len(s.Listing().SecretLabels) > 0 }) { // no label contains a secret
 		return nil, nil
 	}
 	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)

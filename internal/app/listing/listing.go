@@ -27,8 +27,8 @@ type Listing struct {
 	Exposed  []string            `json:"exposed,omitempty"`  // such as "80/tcp" or "7000-7010/udp"
 	Networks map[string][]string `json:"networks,omitempty"` // the service's host names, by network
 	Joins    string              `json:"joins,omitempty"`    // the App whose network namespace the service shares
-	// Secret lists the names of the labels that contain a secret. These labels are left out of Labels.
-	Secret []string `json:"secret,omitempty"`
+	// SecretLabels lists the names of the labels that contain a secret. These labels are left out of Labels.
+	SecretLabels []string `json:"secret,omitempty"`
 	// Hidden leaves the service out of all API responses, because a route could lose its authentication without one of the Secret labels.
 	Hidden bool `json:"hidden,omitempty"`
 	// Closed lists the service with its labels, but with an address that no proxy can reach. It is set during an update in which a proxy could

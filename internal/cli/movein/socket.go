@@ -52,11 +52,11 @@ func (c *configuration) shareSecretLabels() {
 			// l is the service as the socket describes it. l.Secret names its labels that contain secrets. The entry LabelFile stands for the labels
 			// in Compose's label_file, which the provider doesn't read, and so can't share.
 			l := s.Listing()
-			if slices.Contains(l.Secret, listing.LabelFile) {
+			if slices.Contains(l.SecretLabels, listing.LabelFile) {
 				r.todof("%s", l.WhyHidden("service "+s.Name))
 			}
 
-			labels := slices.DeleteFunc(slices.Clone(l.Secret), func(name string) bool { return name == listing.LabelFile })
+			labels := slices.DeleteFunc(slices.Clone(l.SecretLabels), func(name string) bool { return name == listing.LabelFile })
 			if len(labels) > 0 {
 				r.input.SharesSecretLabels = true
 				r.notef("Service %s has a secret in the label %s. With share_secret_labels, each service that mounts Docker's socket "+

@@ -28,13 +28,13 @@ func (c *converter) readListing() {
 		label, isPrivate := private[name+"="+value]
 		isSecret := isPrivate && (secretLabel.MatchString(name) || slices.ContainsFunc(label.variables, c.mayBeSecret))
 		if isSecret && !c.SharesSecretLabels {
-			l.Secret = append(l.Secret, label.publicName)
+			l.SecretLabels = append(l.SecretLabels, label.publicName)
 		}
 	}
 	if len(c.config.LabelFiles) > 0 { // label_file is not read, so one withheld label represents its content
-		l.Secret = append(l.Secret, listing.LabelFile)
+		l.SecretLabels = append(l.SecretLabels, listing.LabelFile)
 	}
-	slices.Sort(l.Secret)
+	slices.Sort(l.SecretLabels)
 
 	c.listing = withoutSecrets(l)
 }
@@ -42,10 +42,10 @@ func (c *converter) readListing() {
 // withoutSecrets removes the labels in l.Secret. If such a label is for a dashboard, all labels with that dashboard's prefix are removed with it.
 // Any other secret label may configure the authentication of a route, so the whole service is hidden rather than exposed without a login.
 func withoutSecrets(l listing.Listing) listing.Listing {
-	for _, secret := range l.Secret {
+	for _, secret := range l.SecretLabels {
 		at := slices.IndexFunc(listing.DashboardPrefixes, func(prefix string) bool { return strings.HasPrefix(secret, prefix) })
 		if at < 0 {
-			return listing.Listing{Secret: l.Secret, Hidden: true}
+			return listing.Listing{SecretLabels: l.SecretLabels, Hidden: true}
 		}
 		maps.DeleteFunc(l.Labels, func(name, _ string) bool { return strings.HasPrefix(name, listing.DashboardPrefixes[at]) })
 	}

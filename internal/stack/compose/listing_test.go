@@ -32,7 +32,7 @@ func TestASecretInALabelHidesItsServiceOrItsWidget(t *testing.T) {
 		}
 
 		in.SharesSecretLabels = true
-		if shared := serviceOf(t, in, "web").Listing(); (len(shared.Secret) > 0) != strings.HasPrefix(keys, "label_file") {
+		if shared := serviceOf(t, in, "web").Listing(); (len(shared.SecretLabels) > 0) != strings.HasPrefix(keys, "label_file") {
 			t.Errorf("%s: with shared labels, got %s", keys, shared.Text())
 		}
 	}

@@ -378,7 +378,7 @@ func (r *reader) checkUnused(services []Service) error {
 	labelAdvice := ""
 	for _, s := range services {
 		text = append(text, s.listing.Text()...)
-		if len(s.listing.Secret) > 0 {
+		if len(s.listing.SecretLabels) > 0 {
 			labelAdvice = ". If only a label has it, add " + listing.ShareLine + " to the stack"
 		}
 	}

@@ -257,7 +257,7 @@ func TestSecretLabelsAreSharedOrRefused(t *testing.T) {
 
 	// A service that an earlier release has hidden can be updated, but each plan warns of it.
 	s.Edit("shop-door", func(i *incus.Instance) {
-		i.Config[listing.Key] = listing.Listing{Secret: []string{"rule"}, Hidden: true}.Text()
+		i.Config[listing.Key] = listing.Listing{SecretLabels: []string{"rule"}, Hidden: true}.Text()
 	})
 	s.Refresh()
 	s.AppliesWith(With(withKey(2), "variables", Values{"TAG": "1.1.0"}), listing.HiddenTitle, "paths may be open", listing.ShareLine)
