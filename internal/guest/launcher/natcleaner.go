@@ -143,9 +143,9 @@ func (c *natCleaner) clean() error {
 		return err
 	}
 	if own := addressesIn(c.containerPidfd); len(own) > 0 {
-		c.view.Instance = own
+		c.view.InstanceAddrs = own
 	}
-	c.view = c.view.With(rules)
+	c.view = c.view.WithRules(rules)
 
 	if slices.Equal(c.view.Rules(), c.rulesAtCleanup) && !c.isDraining {
 		return nil
@@ -155,7 +155,7 @@ func (c *natCleaner) clean() error {
 
 // deleteStaleFlows deletes the connection tracking entries that contradict the current rules.
 func (c *natCleaner) deleteStaleFlows() error {
-	c.view.Server = globalAddresses()
+	c.view.ServerAddrs = globalAddresses()
 	var stale []trackedFlow
 	isDraining := false
 	err := eachFlow(func(f trackedFlow) {

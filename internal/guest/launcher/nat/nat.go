@@ -39,16 +39,16 @@ type Flow struct {
 
 // View holds what is needed to classify flows for one instance: the addresses of the instance and of the server, and the NAT rules.
 type View struct {
-	Instance, Server []netip.Addr
-	allRules         []Rule // the current rules of all instances
-	ownRules         []Rule // the rules that forward to this instance, or did so earlier
+	InstanceAddrs, ServerAddrs []netip.Addr
+	allRules                   []Rule // the current rules of all instances
+	ownRules                   []Rule // the rules that forward to this instance, or did so earlier
 }
 
-// With returns a copy of the view with the server's current rules. The copy remembers the ports that the instance had before.
-func (v View) With(rules []Rule) View {
+// WithRules returns a copy of the view with the server's current rules. The copy remembers the ports that the instance had before.
+func (v View) WithRules(rules []Rule) View {
 	v.ownRules = slices.Clone(v.ownRules)
 	for _, r := range rules {
-		if slices.Contains(v.Instance, r.Target) && !slices.Contains(v.ownRules, r) {
+		if slices.Contains(v.InstanceAddrs, r.Target) && !slices.Contains(v.ownRules, r) {
 			v.ownRules = append(v.ownRules, r)
 		}
 	}
@@ -81,7 +81,7 @@ const (
 func (v View) Classify(f Flow) FlowAction {
 	// If the instance sends the first UDP packet, masquerading gives that packet the server's port. The client's packets then count as replies, so the
 	// directions are swapped.
-	hasSentFirst := f.Protocol == syscall.IPPROTO_UDP && slices.Contains(v.Instance, f.Original.From.Addr())
+	hasSentFirst := f.Protocol == syscall.IPPROTO_UDP && slices.Contains(v.InstanceAddrs, f.Original.From.Addr())
 	switch {
 	case hasSentFirst && v.isOutdated(f.Protocol, f.Reply.To, f.Original.From):
 		return Forget
@@ -89,7 +89,7 @@ func (v View) Classify(f Flow) FlowAction {
 		return Keep
 	case !f.IsConnected:
 		return Forget
-	case slices.Contains(v.Instance, f.Reply.From.Addr()): // an established connection that still ends at this instance
+	case slices.Contains(v.InstanceAddrs, f.Reply.From.Addr()): // an established connection that still ends at this instance
 		return Draining
 	}
 	return Keep
@@ -112,7 +112,7 @@ func (v View) isOutdated(protocol byte, frontend, backend netip.AddrPort) bool {
 		}
 		isOpen = true
 	}
-	return isOpen || slices.Contains(v.Instance, backend.Addr())
+	return isOpen || slices.Contains(v.InstanceAddrs, backend.Addr())
 }
 
 // matches reports whether the rule applies to packets that are sent to frontend.
@@ -123,5 +123,5 @@ func (v View) matches(r Rule, protocol byte, frontend netip.AddrPort) bool {
 	if r.Address.IsValid() {
 		return r.Address == frontend.Addr()
 	}
-	return r.Target.Is4() == frontend.Addr().Is4() && slices.Contains(v.Server, frontend.Addr())
+	return r.Target.Is4() == frontend.Addr().Is4() && slices.Contains(v.ServerAddrs, frontend.Addr())
 }

@@ -28,9 +28,9 @@ func TestWhichFlowsTheServerForgets(t *testing.T) {
 			{Protocol: syscall.IPPROTO_TCP, Address: address("server"), First: 80, Last: 80, Target: address(target), TargetPort: 8080},
 		}
 	}
-	fresh := View{Instance: []netip.Addr{address("own")}, Server: []netip.Addr{address("server"), address("10.0.0.1"), address("fd00::1")}}
-	open := fresh.With(to("own"))
-	moved, closed := open.With(to("next")), open.With(nil)
+	fresh := View{InstanceAddrs: []netip.Addr{address("own")}, ServerAddrs: []netip.Addr{address("server"), address("10.0.0.1"), address("fd00::1")}}
+	open := fresh.WithRules(to("own"))
+	moved, closed := open.WithRules(to("next")), open.WithRules(nil)
 
 	for _, c := range []struct {
 		what string
@@ -41,14 +41,14 @@ func TestWhichFlowsTheServerForgets(t *testing.T) {
 		{"a client that has tried the closed port", open, "udp client:9 server:53 server:53 client:9", Forget},
 		{"a client of the predecessor", open, "udp client:9 server:54 next:54 client:9", Forget},
 		{"its own client", open, "udp client:9 server:53 own:53 client:9", Keep},
-		{"a client of another replica", open.With(append(to("own"), to("next")...)), "udp client:9 server:53 next:53 client:9", Keep},
+		{"a client of another replica", open.WithRules(append(to("own"), to("next")...)), "udp client:9 server:53 next:53 client:9", Keep},
 		{"a lower port", open, "udp client:9 server:52 server:52 client:9", Keep},
 		{"a higher port", open, "udp client:9 server:55 server:55 client:9", Keep},
 		{"another protocol", open, "udp client:9 server:80 server:80 client:9", Keep},
 		{"another IP version", open, "udp server6:9 server6:53 server6:53 server6:9", Keep},
 		{"a question to another machine", open, "udp own:9 client:53 client:53 server:9", Keep},
 		{"another address", open, "reset client:9 10.0.0.1:80 10.0.0.1:80 client:9", Keep},
-		{"the port of a stranger", fresh.With(to("next")), "udp client:9 server:53 server:53 client:9", Keep},
+		{"the port of a stranger", fresh.WithRules(to("next")), "udp client:9 server:53 server:53 client:9", Keep},
 		{"its client after a switch", moved, "udp client:9 server:53 own:53 client:9", Forget},
 		{"its client at a closed port", closed, "udp client:9 server:53 own:53 client:9", Forget},
 		{"a process that has taken the closed port", closed, "udp client:9 server:53 server:53 client:9", Keep},
