@@ -224,7 +224,7 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 	}
 	// After a reboot, the instance may start only if it has its data, and if no old one does. That begins with suspendOld or promote.
 	oldBoots := slices.Contains(rep.todo, plan.SuspendOld) || (slices.Contains(rep.todo, plan.StopOld) && !r.plan.StableNames)
-	c.NoBoot = oldBoots || rep.point.Joint
+	c.NoBoot = oldBoots || rep.point.IsJoint
 	return c.Post()
 }
 

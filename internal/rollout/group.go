@@ -65,7 +65,7 @@ func (g *group) isJoint() bool {
 
 // isAllOrNothing reports whether a failure must also undo the updates that were made in place. That is the case for several Apps, and for one
 // App whose restore point is taken jointly, with all instances stopped.
-func (g *group) isAllOrNothing() bool { return len(g.runs) > 1 || g.Point.Joint }
+func (g *group) isAllOrNothing() bool { return len(g.runs) > 1 || g.Point.IsJoint }
 
 // newInstance identifies an instance that the rollout creates, by its App and its replica.
 type newInstance struct {

@@ -47,8 +47,8 @@ func (s *scope) resolveJournal(ctx context.Context, seen inventory.App, keep res
 		return done, nil
 	}
 
-	if len(done.Reset) > 0 { // the instances whose root disks were restored too
-		s.warn("Interrupted update", "its rollback has reset %s to the files from before that update.", inventory.Joined(done.Reset))
+	if len(done.ResetDisks) > 0 { // the instances whose root disks were restored too
+		s.warn("Interrupted update", "its rollback has reset %s to the files from before that update.", inventory.Joined(done.ResetDisks))
 	}
 	if len(others) > 0 {
 		s.warn("Interrupted update", "the data of %s was restored, because an apply was interrupted while it changed them. Apply %s to bring it back "+
@@ -163,7 +163,7 @@ func (d *destruction) rollBackJournal(ctx context.Context) error {
 	done, err := d.resolveJournal(ctx, d.app, restore.KeepAll)
 	if errors.Is(err, restore.ErrMissing) {
 		d.warn("Data not restored", "%s.", d.asFailure(err).Cause)
-		err = d.pointStore().Close(ctx, d.appName) // a snapshot is gone, so only remove the journal
+		err = d.pointStore().CloseJournal(ctx, d.appName) // a snapshot is gone, so only remove the journal
 	}
 	if err != nil {
 		return err

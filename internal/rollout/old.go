@@ -83,7 +83,7 @@ func (r *run) stopOld(ctx context.Context, rep *replica) error {
 func (r *run) snapshotOld(ctx context.Context, rep *replica) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
-	rep.point = plannedAppOf(r).Before(rep.Current, rep.volumes, nextImage(r))
+	rep.point = plannedAppOf(r).PointBefore(rep.Current, rep.volumes, nextImage(r))
 	switch {
 	case len(rep.Current.Mounts) == 0 && len(rep.point.Volumes) == 0:
 		return nil
@@ -113,14 +113,14 @@ func (r *run) copyOld(ctx context.Context, rep *replica) error { return rep.volu
 func (r *run) suspendOld(ctx context.Context, rep *replica) error {
 	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout)
 	defer stop()
-	volumes := rep.point.Awaited(rep.Current)
+	volumes := rep.point.SuspensionVolumes(rep.Current)
 	volumes.Detach = rep.volumesChangingNode()
 	volumes.KeepsMAC = rep.spot.Address.IsValid() && rep.node != rep.Current.Node
 	if err := r.instances.Suspend(ctx, rep.Current.Name, r.site.ProtectsStart, volumes); err != nil {
 		return err
 	}
 	rep.deadline = r.Clock.Now().Add(r.want.Rollout.HealthyDeadline)
-	if rep.stage < created || rep.point.Joint { // the data is not ready yet; promote sets the key
+	if rep.stage < created || rep.point.IsJoint { // the data is not ready yet; promote sets the key
 		return nil
 	}
 	return r.instances.SetBoot(ctx, rep.next.Name, rep.want.Spec.Config[inventory.BootKey])

@@ -55,7 +55,7 @@ func resumeUpstreams(r *run, ctx context.Context) error {
 		return nil
 	}
 
-	stopped, err := r.pointStore().Stopped(ctx, slices.DeleteFunc(r.want.App.Owned(), r.group.hasApp))
+	stopped, err := r.pointStore().StoppedUpstreams(ctx, slices.DeleteFunc(r.want.App.Owned(), r.group.hasApp))
 	if err == nil {
 		err = r.group.startUpstreams(ctx, stopped)
 	}

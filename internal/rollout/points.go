@@ -53,7 +53,7 @@ func (s *scope) pointStore() *restore.Store { return s.pointStoreOn(s.volumes) }
 
 // plannedAppOf describes a run for package restore.
 func plannedAppOf(r *run) restore.PlannedApp {
-	return restore.PlannedApp{Want: r.want, Plan: r.plan, Seen: r.seen, Volumes: r.volumes}
+	return restore.PlannedApp{Want: r.want, Plan: r.plan, Observed: r.seen, Volumes: r.volumes}
 }
 
 func (g *group) plannedApps() []restore.PlannedApp {

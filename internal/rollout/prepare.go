@@ -19,9 +19,9 @@ import (
 func (r *run) prepare(ctx context.Context) error {
 	r.logStart(ctx)
 
-	// Convert what an earlier release of the provider has stored. The restore points come first, because only the instances' old tags show that a
+	// ConvertFormat0 what an earlier release of the provider has stored. The restore points come first, because only the instances' old tags show that a
 	// conversion is needed.
-	err := r.pointStore().Convert(ctx, r.seen)
+	err := r.pointStore().ConvertFormat0(ctx, r.seen)
 	if err == nil {
 		err = r.instances.Migrate(ctx, r.seen)
 	}

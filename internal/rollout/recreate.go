@@ -28,7 +28,7 @@ func createAll(r *run, ctx context.Context) error {
 	for _, rep := range r.replicas {
 		rep.point = g.Point
 		// An added replica is monitored after its promotion (Settle) only if the group already exists, so that there is a version to roll back to.
-		isNewGroup := g.Creates
+		isNewGroup := g.HasNoInstances
 		if rep.Action == plan.Create && !isNewGroup {
 			rep.Steps.Forward = append(slices.Clip(rep.Steps.Forward), plan.Settle)
 			rep.todo = rep.Steps.All()

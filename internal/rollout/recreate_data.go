@@ -31,7 +31,7 @@ func prepareRestorePoint(lead *run, ctx context.Context) (err error) {
 		return nil
 	}
 	if lead.want.LeavesData() { // no data can change
-		g.Rollout = restore.Without(plannedAppOf(lead).Owner())
+		g.Rollout = restore.WithoutPoint(plannedAppOf(lead).Owner())
 		return nil
 	}
 
@@ -94,7 +94,7 @@ func takeRestorePoint(r *run, ctx context.Context) (err error) {
 	}
 	for _, n := range g.newInstances() {
 		if n.rep.Action == plan.Replace && nextImage(n.run).DiffersFrom(n.rep.Current) {
-			g.Point.Leaves(n.run.appName, nextImage(n.run)) // record the image to which the App switches after the restore point
+			g.Point.SetNextImage(n.run.appName, nextImage(n.run)) // record the image to which the App switches after the restore point
 		}
 	}
 	g.recordInheritedBuilds()
@@ -113,13 +113,13 @@ func takeRestorePoint(r *run, ctx context.Context) (err error) {
 		journal := g.journal()
 		journal.Disks = g.disksToReset
 		g.mayHaveJournal = true
-		g.mayHaveRunOnData.Store(journal.InUse) // InUse: an instance keeps running on the data
+		g.mayHaveRunOnData.Store(journal.IsDataInUse) // IsDataInUse: an instance keeps running on the data
 		firstToStart := append(existing, added...)[0]
-		return points.Open(ctx, firstToStart, journal)
+		return points.OpenJournal(ctx, firstToStart, journal)
 	})
 	if g.Target != nil {
 		step("restore the data from restore point "+g.Target.Name, app.StepLogFields(), func(ctx context.Context) error {
-			return points.Restore(ctx, *g.Target, g.Restores)
+			return points.Restore(ctx, *g.Target, g.VolumesToRestore)
 		})
 	}
 	return err
@@ -137,9 +137,9 @@ func (g *group) recordInheritedBuilds() {
 	}
 
 	for _, n := range inheriting {
-		g.Point.Inherits(n.run.appName, n.run.want.LastRan[n.rep.Replica.Key])
+		g.Point.AddInheritedApp(n.run.appName, n.run.want.LastRan[n.rep.Replica.Key])
 		if n.run.changesBuild(n.rep) {
-			g.Point.Leaves(n.run.appName, nextImage(n.run))
+			g.Point.SetNextImage(n.run.appName, nextImage(n.run))
 		}
 	}
 }
@@ -185,14 +185,14 @@ func (g *group) volumeUsers() (u restore.Users) {
 
 // journal returns the record from which this or a later apply can roll back the group's data.
 func (g *group) journal() restore.Journal {
-	j := restore.Journal{Point: g.Point, Group: g.rolloutID, Images: map[string]string{}, InUse: len(g.volumeUsers().Running) > 0}
+	j := restore.Journal{Point: g.Point, RolloutID: g.rolloutID, Images: map[string]string{}, IsDataInUse: len(g.volumeUsers().Running) > 0}
 	for _, a := range g.Upstreams {
 		j.Apps = append(j.Apps, a.Name)
 	}
 	for _, r := range g.runs {
 		j.Apps = append(j.Apps, r.appName)
 		j.Images[r.appName] = r.want.App.Image
-		j.Replaces = j.Replaces || r.plan.Has(plan.Replace)
+		j.HasOldInstances = j.HasOldInstances || r.plan.Has(plan.Replace)
 	}
 	return j
 }
@@ -240,7 +240,7 @@ func (g *group) mayMixUserIDs() bool {
 // closeJournal removes the journal of a committed rollout. It must run before any instance is deleted.
 func closeJournal(r *run, ctx context.Context) error {
 	err := uninterrupted(ctx, func(ctx context.Context) error {
-		return retry.WhileTemporary(ctx, r.Clock, func() error { return r.pointStore().Close(ctx, r.appName) })
+		return retry.WhileTemporary(ctx, r.Clock, func() error { return r.pointStore().CloseJournal(ctx, r.appName) })
 	})
 	if err != nil {
 		return r.partwayFailure("record the end of the rollout", "", err)
@@ -255,7 +255,7 @@ func preserveFailedData(b *rollback, ctx context.Context) error {
 	g := b.group
 	failed := restore.FailedRun{
 		HasRun: g.mayHaveRunOnData.Load(), UserDiscards: b.want.Rollout.DiscardsFailedData, Served: true, Joint: true,
-		Inherited: g.Creates, // no App had an instance, so any existing data was left by a deleted App or stack
+		Inherited: g.HasNoInstances, // no App had an instance, so any existing data was left by a deleted App or stack
 	}
 	if restore.DecideFailedData(failed) != restore.SaveFailedData {
 		return nil
@@ -279,8 +279,8 @@ func preserveFailedData(b *rollback, ctx context.Context) error {
 	}
 
 	p := b.pointStore().AfterFailure(g.Point, failing...)
-	if g.Creates { // save only the volumes that existed before, because a failed creation deletes the others
-		p.Volumes = g.Found
+	if g.HasNoInstances { // save only the volumes that existed before, because a failed creation deletes the others
+		p.Volumes = g.PriorVolumes
 	}
 	if len(p.Volumes) == 0 {
 		return nil

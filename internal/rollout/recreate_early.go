@@ -19,7 +19,7 @@ type earlySnapshots struct {
 
 	mu      sync.Mutex
 	awaited []*run // the Apps whose programs have not exited yet
-	taken   restore.Early
+	taken   restore.EarlySnapshots
 }
 
 // enableEarlySnapshots turns on early snapshots for a stack, unless its volumes are block devices or may still change before the restore point is
@@ -68,9 +68,9 @@ func (e *earlySnapshots) recordExit(ctx context.Context, r *run) {
 }
 
 // result returns the snapshots that were taken early, if any.
-func (e *earlySnapshots) result() restore.Early {
+func (e *earlySnapshots) result() restore.EarlySnapshots {
 	if e == nil {
-		return restore.Early{}
+		return restore.EarlySnapshots{}
 	}
 	return e.taken
 }

@@ -21,7 +21,7 @@ import (
 
 // findVolumesToClone finds the restore point's volumes, which are cloned for the new cluster.
 func (r *run) findVolumesToClone(ctx context.Context) error {
-	found, err := r.pointStore().ReadReformation(ctx, plannedAppOf(r))
+	found, err := r.pointStore().ReadClusterReturn(ctx, plannedAppOf(r))
 	if err != nil {
 		return err
 	}
@@ -30,7 +30,7 @@ func (r *run) findVolumesToClone(ctx context.Context) error {
 	}
 
 	r.volumes.Seed(found.Target.Seeds())
-	r.undoPoint = found.Undo // the name of the restore point that the old cluster becomes
+	r.undoPoint = found.UndoPointName // the name of the restore point that the old cluster becomes
 	return nil
 }
 

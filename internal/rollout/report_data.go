@@ -31,7 +31,7 @@ func (g *group) dataTexts(done restore.Outcome) (all []string) {
 		subject = notRestoredText(outside) + " The other data"
 	}
 	all = append(all, fmt.Sprintf("%s of %s is as it was before this apply.", subject, inventory.Joined(restored)))
-	all = append(all, g.diskTexts(done.Reset)...)
+	all = append(all, g.diskTexts(done.ResetDisks)...)
 	if g.failedDataPoint != "" {
 		all = append(all, restore.KeptText(g.failedDataPoint))
 	}
@@ -41,7 +41,7 @@ func (g *group) dataTexts(done restore.Outcome) (all []string) {
 // outsideData returns the names of the data that the group can write to, but that is not in its restore point: excluded volumes, the data of other
 // stacks, shared storage, and disks given as devices.
 func (g *group) outsideData() []string {
-	outside := slices.Clone(g.Outside)
+	outside := slices.Clone(g.ExcludedVolumes)
 	for _, r := range g.runs {
 		outside = slices.Concat(outside, r.want.Neighbours.Stores, r.want.App.Container.Options.WrittenShares())
 		for name, device := range r.want.App.Devices {

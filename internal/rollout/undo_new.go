@@ -185,13 +185,13 @@ func (u *undo) saveFailedData(ctx context.Context) error {
 // before the instance is deleted: if this apply is interrupted, the next one finds the snapshot's name in the instance's tags.
 func (u *undo) restoreFoundData(ctx context.Context) error {
 	if u.rep == nil || u.rep.found.Name == "" { // an earlier apply has taken the snapshots
-		return u.pointStore().ReturnFound(ctx, &u.foundDataPoint, u.new, nil)
+		return u.pointStore().RestoreFoundData(ctx, &u.foundDataPoint, u.new, nil)
 	}
 
 	failed := restore.FailedRun{Inherited: true, Served: u.router.Served(u.newOrStub().Name)}
 	switch {
 	case restore.DecideFailedData(failed) != restore.LeaveFailedData:
-		return u.pointStore().ReturnFound(ctx, &u.foundDataPoint, u.new, u.volumeSet)
+		return u.pointStore().RestoreFoundData(ctx, &u.foundDataPoint, u.new, u.volumeSet)
 	case len(u.foundDataPoint.Volumes) > 0, u.isLeftover:
 		u.warn(restore.DataKeptTitle, "replica %q received traffic before the rollback and may have changed data that was already in its volumes. "+
 			"These changes are kept. To get the previous data back, restore snapshot %s of its volumes before you apply again: "+

@@ -53,9 +53,9 @@ func (u *undo) restoreData(ctx context.Context) error {
 		return fmt.Errorf("could not stop %s: %w", u.old.Name, err)
 	}
 	if u.oldDisposition >= plan.Removed { // its replica is being removed, or its App destroyed
-		return u.pointStore().ReturnOld(ctx, u.old, nil)
+		return u.pointStore().RestoreOldData(ctx, u.old, nil)
 	}
-	return u.pointStore().ReturnOld(ctx, u.old, u.volumeSet)
+	return u.pointStore().RestoreOldData(ctx, u.old, u.volumeSet)
 }
 
 // resumeOld gives the old instance its name, addresses and devices back, and starts it. It skips the health gate if the instance was already stopped
@@ -104,9 +104,9 @@ func (u *undo) routeToOld(ctx context.Context) error {
 func (u *undo) deleteSnapshots(ctx context.Context) error {
 	u.volumeSet.DeleteCopies(ctx)
 
-	// point.Run is set if this apply has taken snapshots of the replica alone. An interrupted apply has done so if it left the old instance suspended,
+	// point.ApplyID is set if this apply has taken snapshots of the replica alone. An interrupted apply has done so if it left the old instance suspended,
 	// unless that was for the restore point of a whole group, which SuspendedFor then names.
-	if old := u.task.Current; u.rep.point.Run == "" && (!old.Suspended || old.SuspendedFor() != "") {
+	if old := u.task.Current; u.rep.point.ApplyID == "" && (!old.Suspended || old.SuspendedFor() != "") {
 		// No update of this replica alone has taken snapshots, so any that have the expected name may belong to an earlier restore point.
 		return nil
 	}

@@ -194,7 +194,7 @@ type Memory struct {
 	Services Services                  `json:"services"`
 	Cluster  *Cluster                  `json:"cluster,omitempty"`
 	Tags     map[string]*follow.Record `json:"tags,omitempty"` // keyed by image, so that its services update together
-	Room     restore.Room              `json:"room,omitzero"`  // which kinds of apply would delete no restore point
+	Room     restore.RetentionRoom     `json:"room,omitzero"`  // which kinds of apply would delete no restore point
 }
 
 // WasCreated reports whether the stack exists and its creation has finished.

@@ -13,9 +13,9 @@ import (
 // RecordSpace records in m.Room which kinds of apply would delete none of the given restore points, if keep points are retained. After an interrupted
 // apply it records none, because finishing that apply may create or delete any restore point.
 func (m *Memory) RecordSpace(points []restore.Point, keep int) {
-	m.Room = restore.Room{}
+	m.Room = restore.RetentionRoom{}
 	if !m.Services.wasInterrupted() {
-		m.Room = restore.RoomBeside(points, keep)
+		m.Room = restore.RetentionRoomFor(points, keep)
 	}
 }
 

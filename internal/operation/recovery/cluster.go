@@ -93,7 +93,7 @@ func (j *Job) archiveWarnings() []inventory.Problem {
 // createClusterRestorePoint downloads the seed of a backup as a restore point of the cluster, unless an earlier apply has done so.
 func (j *Job) createClusterRestorePoint(ctx context.Context, opened *openedBackup) error {
 	p := j.pointOf(opened)
-	existing, err := j.Engine.PointStore().OfCluster(ctx, j.owner())
+	existing, err := j.Engine.PointStore().ClusterPoints(ctx, j.owner())
 	if err != nil || slices.ContainsFunc(existing, func(have restore.Point) bool { return have.Name == p.Name }) {
 		return err
 	}

@@ -85,7 +85,7 @@ func (h Halted) Warnings(ctx context.Context, e *rollout.Engine) app.Warnings {
 		return nil
 	}
 	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
-	if err != nil || !(restore.Live{Instances: project.Where(h.ownsInstance)}).Unsettled() {
+	if err != nil || !(restore.Live{Instances: project.Where(h.ownsInstance)}).MayBeMidUpdate() {
 		return nil
 	}
 	return app.Warnings{{Title: "No backup until the next start", Text: "an earlier apply was interrupted, so the data may be between two " +

@@ -94,7 +94,7 @@ func (j *Job) downloadRestorePoint(ctx context.Context, id string) error {
 
 // pointOf returns the description of a backup as a restore point, leaving the list of volumes empty. The point is joint: it covers all Apps at one moment.
 func (j *Job) pointOf(opened *openedBackup) restore.Point {
-	p := restore.Point{Name: app.BackupPoint(opened.snapshot.ID), Owner: j.owner(), Reason: restore.Backup, Time: opened.Time, Joint: true}
+	p := restore.Point{Name: app.BackupPoint(opened.snapshot.ID), Owner: j.owner(), Reason: restore.Backup, Time: opened.Time, IsJoint: true}
 	for _, a := range opened.Apps {
 		p.Apps = append(p.Apps, restore.App{Name: a.Name, Version: a.Version, Image: a.Image, Digest: a.Digest, Upstream: a.Upstream != ""})
 	}

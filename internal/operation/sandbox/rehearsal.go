@@ -60,7 +60,7 @@ func (r *rehearsal) cloneVolumes(ctx context.Context, live restore.Live, names m
 
 	owner, instances := rollout.OwnerOf(r.Wants), r.Engine.Instances()
 	// A moment is a set of temporary snapshots, which exist only until they are cloned.
-	moment := restore.Moment{Live: restore.Live{Volumes: live.Volumes}, Purpose: temporary.SandboxName(owner), Limit: restore.DefaultPause}
+	moment := restore.Moment{Live: restore.Live{Volumes: live.Volumes}, Purpose: temporary.SandboxName(owner), FreezeTimeout: restore.DefaultPause}
 	agent, canThaw := temporary.Thawer(project)
 	switch {
 	case len(live.Volumes) < 2: // a single snapshot is consistent without a freeze

@@ -22,7 +22,7 @@ type Allocations struct {
 	Holders map[netip.Addr]string `json:"holders,omitempty"` // the App that owns each address, or the name of an unmanaged instance
 }
 
-// InUse holds the addresses that instances actually have, as found by Observe.
+// IsDataInUse holds the addresses that instances actually have, as found by Observe.
 type InUse struct {
 	Holders map[netip.Addr]string // the App that uses each address, or the name of an unmanaged instance
 	Hidden  map[string]string     // maps each instance on an offline node, whose addresses are unknown, to that node

@@ -32,7 +32,7 @@ func TestWhichAddedVolumesARollbackNames(t *testing.T) {
 		{what: "a volume that the old instance has too", candidate: instance("new", "run", "blog", "cache", "")},
 		{what: "a volume of the restore point", candidate: instance("new", "run", "blog", "kept", "")},
 	} {
-		j := Journal{Group: "run", LastStart: opened, Point: Point{Volumes: []Volume{{Name: "kept"}}}}
+		j := Journal{RolloutID: "run", LastStart: opened, Point: Point{Volumes: []Volume{{Name: "kept"}}}}
 		replica := &inventory.Replica{Active: instance("old", "", "blog", "cache", ""), Candidate: c.candidate}
 		started := startTimes{"old": opened.Add(time.Minute)}
 		if !c.idle {

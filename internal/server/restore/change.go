@@ -20,10 +20,10 @@ import (
 // PlannedApp is an App with its desired configuration, its plan and its observed state. The App's owner is its stack, or else the App itself. Its
 // owned upstreams are the Apps that it depends on and has marked with restore = true.
 type PlannedApp struct {
-	Want    plan.Request
-	Plan    plan.Plan
-	Seen    inventory.App // just read from the server
-	Volumes *volume.Store
+	Want     plan.Request
+	Plan     plan.Plan
+	Observed inventory.App // just read from the server
+	Volumes  *volume.Store
 }
 
 // Owner returns the name of the App or the stack whose restore points contain the App's data.
@@ -54,9 +54,9 @@ func newestInstance(a inventory.App) *inventory.Instance {
 
 // withConfig returns v with the fields filled in that depend on want, the volume's configuration in App a.
 func withConfig(v Volume, a renderer.App, want renderer.Volume) Volume {
-	v.Existing, v.Shared = want.Existing != "", want.Shared
+	v.IsUnmanaged, v.Shared = want.Existing != "", want.Shared
 	// Common is set for a volume that belongs to a stack rather than to one App.
-	v.isExternal, v.isSingleFile = v.Existing && a.IsService(), want.IsFile()
+	v.isExternal, v.isSingleFile = v.IsUnmanaged && a.IsService(), want.IsFile()
 	v.replacesFolder = want.Common != nil && want.Common.Folder != ""
 	return v
 }
@@ -66,7 +66,7 @@ func (c PlannedApp) volumesBeforeChange() []Volume {
 	if c.Want.Prior.Config == nil {
 		return nil
 	}
-	return volumesOf(c.Seen, c.Want.Prior.Config.App)
+	return volumesOf(c.Observed, c.Want.Prior.Config.App)
 }
 
 // volumesOf returns the volumes that are configured in wanted and mounted by the App's active instances.
@@ -89,7 +89,7 @@ func (s *Store) volumesAfterChange(ctx context.Context, c PlannedApp) (all []Vol
 		if t.Action == plan.Skip || t.Action == plan.Remove {
 			continue
 		}
-		set := c.Volumes.OfTask(c.Seen, t, t.Replica.Node)
+		set := c.Volumes.OfTask(c.Observed, t, t.Replica.Node)
 		for _, v := range set.All() {
 			one := Volume{App: c.Want.App.Name, Name: v.Name, Pool: v.Pool}
 			// A volume that the current instance mounts is recorded where it is now, even if the change moves it.
@@ -134,24 +134,24 @@ func (c PlannedApp) upstreamVolumes(upstream inventory.App) []renderer.Volume {
 
 // Rollout describes the restore points of a joint rollout, which stops all its Apps together to take a single restore point.
 type Rollout struct {
-	Point     Point           // the restore point to take; the caller adds the new images with Point.Leaves
-	Upstreams []inventory.App // the owned upstreams, which aren't updated but must stop for the restore point
-	Target    *Point          // the restore point to return to; nil for none
-	Restores  []Volume        // the volumes that are restored from Target
-	Found     []Volume        // the volumes of Point that existed before this apply, as opposed to those that it has imported
-	Creates   bool            // no App has an instance yet
-	Outside   []string        // the names of the volumes that Point leaves out, because others use them too
+	Point            Point           // the restore point to take; the caller adds the new images with Point.Leaves
+	Upstreams        []inventory.App // the owned upstreams, which aren't updated but must stop for the restore point
+	Target           *Point          // the restore point to return to; nil for none
+	VolumesToRestore []Volume        // the volumes that are restored from Target
+	PriorVolumes     []Volume        // the volumes of Point that existed before this apply, as opposed to those that it has imported
+	HasNoInstances   bool            // no App has an instance yet
+	ExcludedVolumes  []string        // the names of the volumes that Point leaves out, because others use them too
 }
 
-// Without returns the Rollout for a change whose new instances can't modify any data. Its restore point has no volumes and is never taken.
-func Without(owner string) Rollout {
-	return Rollout{Point: Point{Name: owner + "-none", Owner: owner, Joint: true}}
+// WithoutPoint returns the Rollout for a change whose new instances can't modify any data. Its restore point has no volumes and is never taken.
+func WithoutPoint(owner string) Rollout {
+	return Rollout{Point: Point{Name: owner + "-none", Owner: owner, IsJoint: true}}
 }
 
 // Prepare determines the restore point that a joint rollout of the given Apps has to take, and the one that it returns to, if any. It changes nothing
 // on the server.
 func (s *Store) Prepare(ctx context.Context, changes []PlannedApp) (Rollout, error) {
-	result := Rollout{Point: Point{Owner: changes[0].Owner(), Joint: true, Reason: SameImage}}
+	result := Rollout{Point: Point{Owner: changes[0].Owner(), IsJoint: true, Reason: SameImage}}
 	var (
 		volumesAfter, volumesBefore []Volume
 		apps                        []inventory.App
@@ -163,20 +163,20 @@ func (s *Store) Prepare(ctx context.Context, changes []PlannedApp) (Rollout, err
 			return result, err
 		}
 		volumesAfter, volumesBefore = appendUnique(volumesAfter, volumes), append(volumesBefore, c.volumesBeforeChange()...)
-		apps = append(apps, c.Seen)
+		apps = append(apps, c.Observed)
 		result.Upstreams = append(result.Upstreams, upstreams...)
 		targetName = cmp.Or(targetName, c.Plan.RestorePoint)
-		if i := newestInstance(c.Seen); i != nil {
+		if i := newestInstance(c.Observed); i != nil {
 			result.Point.Apps = append(result.Point.Apps, c.recordOfOld(i))
 		}
-		result.Point.Adds = result.Point.Adds || (c.Want.App.IsService() && c.Plan.Has(plan.Create))
+		result.Point.AddsInstance = result.Point.AddsInstance || (c.Want.App.IsService() && c.Plan.Has(plan.Create))
 	}
 	for _, a := range result.Upstreams {
 		if i := newestInstance(a); i != nil {
 			result.Point.Apps = append(result.Point.Apps, App{Name: a.Name, Generation: i.Tags.Generation, Version: i.Tags.Version, Upstream: true})
 		}
 	}
-	result.Creates = len(result.Point.Apps) == 0
+	result.HasNoInstances = len(result.Point.Apps) == 0
 
 	// The restore point covers the existing volumes that the Apps use before or after the change.
 	cache := s.newVolumeCache()
@@ -188,12 +188,12 @@ func (s *Store) Prepare(ctx context.Context, changes []PlannedApp) (Rollout, err
 		switch {
 		case stored == nil: // not created yet
 		case v.isExcluded(stored, slices.Concat(apps, result.Upstreams)):
-			result.Outside = append(result.Outside, v.Name)
+			result.ExcludedVolumes = append(result.ExcludedVolumes, v.Name)
 		default:
 			v.Node = stored.Node
 			result.Point.Volumes = append(result.Point.Volumes, v)
 			if isFromThisApply := stored.Config[app.KeyRun] == s.Volumes.Run; !isFromThisApply {
-				result.Found = append(result.Found, v)
+				result.PriorVolumes = append(result.PriorVolumes, v)
 			}
 		}
 	}
@@ -213,10 +213,10 @@ func (s *Store) Prepare(ctx context.Context, changes []PlannedApp) (Rollout, err
 	if result.Target == nil {
 		return result, fmt.Errorf("restore point %q does not exist", targetName)
 	}
-	result.Restores = slices.DeleteFunc(slices.Clone(result.Point.Volumes), func(v Volume) bool {
+	result.VolumesToRestore = slices.DeleteFunc(slices.Clone(result.Point.Volumes), func(v Volume) bool {
 		return !slices.ContainsFunc(volumesAfter, v.sameAs) || result.Target.leavesUnchanged(v)
 	})
-	if missing := result.Target.missingVolumes(result.Restores); len(missing) > 0 {
+	if missing := result.Target.missingVolumes(result.VolumesToRestore); len(missing) > 0 {
 		return result, fmt.Errorf("%w: restore point %s lacks volume %s", inventory.ErrRefused, targetName, inventory.Joined(missing))
 	}
 	return result, nil
@@ -234,7 +234,7 @@ func findPoint(all []Point, name string) *Point {
 // nextName returns the name for the next restore point. An App's restore points are named after its generation and version, and a stack's restore
 // points are numbered.
 func nextName(c PlannedApp, existing []Point) string {
-	if i := newestInstance(c.Seen); !c.Want.App.IsService() && i != nil {
+	if i := newestInstance(c.Observed); !c.Want.App.IsService() && i != nil {
 		name := updatePointName(i.Tags.App, i.Tags.Generation, i.Tags.Version)
 		for n := 2; findPoint(existing, name) != nil; n++ { // a destroyed App of the same name may have used the name
 			name = updatePointName(i.Tags.App, i.Tags.Generation, strings.TrimSuffix(fmt.Sprintf("%d-%s", n, i.Tags.Version), "-"))

@@ -24,7 +24,7 @@ import (
 func (s *Store) Check(ctx context.Context, c PlannedApp) ([]inventory.Problem, error) {
 	// An App has a journal if an apply was interrupted. An unfinished restore may then have renamed volumes, so skip the checks: the apply runs them
 	// again after its rollback.
-	if carrier := c.Seen.Journal; carrier != nil {
+	if carrier := c.Observed.Journal; carrier != nil {
 		return []inventory.Problem{inventory.Warning("Interrupted update", "an apply was interrupted while it changed %s. If its new instances were not "+
 			"all healthy yet, this apply first stops these Apps and restores their data. What was written since then is kept as a restore point",
 			inventory.Joined(inventory.JournalApps(carrier)))}, nil
@@ -145,7 +145,7 @@ func (s *Store) returnProblems(c PlannedApp, facts returnFacts) []inventory.Prob
 
 	restoredApps := []string{c.Want.App.Name}
 	for _, v := range volumes {
-		if pool := fleet.Find(facts.pools, v.Pool); v.Existing && pool.RestoresOnlyLatest() {
+		if pool := fleet.Find(facts.pools, v.Pool); v.IsUnmanaged && pool.RestoresOnlyLatest() {
 			return []inventory.Problem{inventory.Refusal("pool %q (%s) restores only the latest snapshot, and the provider never replaces "+
 				"the existing volume %s. "+
 				"Copy the snapshot with `incus storage volume copy %[1]s/%[3]s/%[4]s %[1]s/NAME`, and set existing = \"NAME\" instead of restore_point",
@@ -293,7 +293,7 @@ func (s *Store) Warnings(ctx context.Context, c PlannedApp) ([]inventory.Problem
 // interruptedWarnings warns that a replica's data will be restored first, if an interrupted apply has stopped its old instance and created a
 // candidate.
 func (c PlannedApp) interruptedWarnings() []inventory.Problem {
-	for _, r := range c.Seen.Replicas {
+	for _, r := range c.Observed.Replicas {
 		if r.Active != nil && r.Active.Suspended && r.Candidate != nil && len(c.Want.App.Volumes) > 0 {
 			return []inventory.Problem{inventory.Warning("Interrupted update", "an apply was interrupted before its new instance was promoted. "+
 				"This apply first restores the data. What was written since then is kept as a restore point")}

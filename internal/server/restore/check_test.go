@@ -117,7 +117,7 @@ func TestWhichVolumesCanReturn(t *testing.T) {
 func TestWhichReturnIsRefused(t *testing.T) {
 	const backupID, returns = "backup.0a1b2c3d", "the data of web returns to"
 	own, external := Volume{App: "web", Name: "a", Pool: "zfs"}, Volume{App: "web", Name: "photos", isExternal: true}
-	existing := func(pool string) Volume { return Volume{App: "web", Name: "a", Pool: pool, Existing: true} }
+	existing := func(pool string) Volume { return Volume{App: "web", Name: "a", Pool: pool, IsUnmanaged: true} }
 
 	for _, c := range []struct {
 		what, target, backup, image string

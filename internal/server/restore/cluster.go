@@ -42,8 +42,8 @@ func SeedOf(config map[string]string) (owner, name string) {
 // Seeds returns the volumes of a cluster's restore point. It returns nil for a restore point that consists of snapshots.
 func (p Point) Seeds() []volume.Stored { return p.seedVolumes }
 
-// OfCluster returns the restore points of an App's cluster, newest first.
-func (s *Store) OfCluster(ctx context.Context, name string) (all []Point, err error) {
+// ClusterPoints returns the restore points of an App's cluster, newest first.
+func (s *Store) ClusterPoints(ctx context.Context, name string) (all []Point, err error) {
 	isSeed := func(v volume.Stored) bool { return v.Config[app.KeyPoint] != "" }
 	seeds, err := s.Volumes.Where(ctx, nil, volume.NamesOf(name), isSeed)
 	if err != nil {
@@ -70,19 +70,19 @@ func (s *Store) OfCluster(ctx context.Context, name string) (all []Point, err er
 	return all, nil
 }
 
-// Reformation describes the return of a cluster to a restore point, in which a new cluster replaces the old one.
-type Reformation struct {
-	Target *Point // the restore point to return to; nil if it doesn't exist
-	Undo   string // name of the restore point that the old cluster becomes
+// ClusterReturn describes the return of a cluster to a restore point, in which a new cluster replaces the old one.
+type ClusterReturn struct {
+	Target        *Point // the restore point to return to; nil if it doesn't exist
+	UndoPointName string // name of the restore point that the old cluster becomes
 
 	allPoints []Point // all restore points of the cluster
 }
 
-// ReadReformation looks up the restore point that a cluster is to return to, and chooses the name under which its current data will be kept. It
+// ReadClusterReturn looks up the restore point that a cluster is to return to, and chooses the name under which its current data will be kept. It
 // changes nothing on the server.
-func (s *Store) ReadReformation(ctx context.Context, c PlannedApp) (Reformation, error) {
-	all, err := s.OfCluster(ctx, c.Want.App.Name)
-	return Reformation{Target: findPoint(all, c.Plan.RestorePoint), Undo: nextName(c, all), allPoints: all}, err
+func (s *Store) ReadClusterReturn(ctx context.Context, c PlannedApp) (ClusterReturn, error) {
+	all, err := s.ClusterPoints(ctx, c.Want.App.Name)
+	return ClusterReturn{Target: findPoint(all, c.Plan.RestorePoint), UndoPointName: nextName(c, all), allPoints: all}, err
 }
 
 // SetAside turns the volumes of the stopped old cluster into a restore point with the given name. old is one of its members, and newMembers are those
@@ -96,7 +96,7 @@ func (s *Store) SetAside(ctx context.Context, name string, old *inventory.Instan
 		return slices.ContainsFunc(newMembers, func(i *inventory.Instance) bool { return i.VolumeAt(v.Config[app.KeyVolume]) == v.Name })
 	})
 
-	all, err := s.OfCluster(ctx, old.Tags.App)
+	all, err := s.ClusterPoints(ctx, old.Tags.App)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (s *Store) SetAside(ctx context.Context, name string, old *inventory.Instan
 	if p == nil {
 		image := app.BackupOf(old.Config).Image // the backup tag, if any, has the image name as the user wrote it
 		recorded := App{Name: old.Tags.App, Generation: old.Tags.Generation, Version: old.Tags.Version, Image: image}
-		p = &Point{Name: name, Owner: recorded.Name, Reason: Return, Time: s.Volumes.Clock.Now().UTC(), Joint: true, Apps: []App{recorded}}
+		p = &Point{Name: name, Owner: recorded.Name, Reason: Return, Time: s.Volumes.Clock.Now().UTC(), IsJoint: true, Apps: []App{recorded}}
 		for _, v := range volumes {
 			p.Volumes = append(p.Volumes, Volume{App: recorded.Name, Name: v.Name, Pool: v.Pool, Node: v.Node})
 		}
@@ -121,7 +121,7 @@ func (s *Store) SetAside(ctx context.Context, name string, old *inventory.Instan
 // FreeNames renames the volumes that SetAside has kept, so that their original names can be used again. Their instances must already be deleted. It
 // returns the restore point, or nil if the restore point has no volumes.
 func (s *Store) FreeNames(ctx context.Context, owner, name string) (*Point, error) {
-	all, err := s.OfCluster(ctx, owner)
+	all, err := s.ClusterPoints(ctx, owner)
 	p := findPoint(all, name)
 	if p == nil {
 		return nil, err

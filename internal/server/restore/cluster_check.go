@@ -16,14 +16,14 @@ import (
 // clusterReturnProblems returns an error if the cluster can't return to the configured restore point, and otherwise a warning that says which data
 // will be restored.
 func (s *Store) clusterReturnProblems(ctx context.Context, c PlannedApp) ([]inventory.Problem, error) {
-	for _, i := range c.Seen.Instances() {
+	for _, i := range c.Observed.Instances() {
 		if i.Tags.Phase == app.Candidate {
 			return []inventory.Problem{inventory.Refusal("an interrupted update has left %s. First apply without restore_point, or delete that instance",
 				i.Name)}, nil
 		}
 	}
 
-	r, err := s.ReadReformation(ctx, c)
+	r, err := s.ReadClusterReturn(ctx, c)
 	switch {
 	case err != nil:
 		return nil, err
@@ -46,7 +46,7 @@ func (s *Store) spaceProblems(ctx context.Context, seeds []volume.Stored) (all [
 }
 
 // problems returns an error if the configured version or replicas don't fit r.Target. Otherwise it returns the warnings for the plan.
-func (r Reformation) problems(c PlannedApp) []inventory.Problem {
+func (r ClusterReturn) problems(c PlannedApp) []inventory.Problem {
 	p := r.Target
 	recorded, _ := p.App(c.Want.App.Name)
 	// Plan.Versions is the App type's policy for version changes. step.Upgrade means that the data would need a major upgrade first.
@@ -63,7 +63,7 @@ func (r Reformation) problems(c PlannedApp) []inventory.Problem {
 	}
 
 	all := []inventory.Problem{inventory.Warning("Data will be restored", "the data of %s returns to %s (restore point %s). "+
-		"The present data becomes restore point %s, so that you can undo this", c.Want.App.Name, p.When(), p.Name, r.Undo)}
+		"The present data becomes restore point %s, so that you can undo this", c.Want.App.Name, p.When(), p.Name, r.UndoPointName)}
 	if len(p.seedVolumes) < len(p.Volumes) {
 		all = append(all, inventory.Warning("Restore point is incomplete", "restore point %s has only %d of its %d volumes. "+
 			"The others may have had its latest writes", p.Name, len(p.seedVolumes), len(p.Volumes)))
@@ -74,7 +74,7 @@ func (r Reformation) problems(c PlannedApp) []inventory.Problem {
 // InterruptedReturn returns a warning that explains whether the apply will complete or undo the cluster's interrupted return to a restore point. Call
 // it only if there is such a return.
 func (c PlannedApp) InterruptedReturn() []inventory.Problem {
-	member := c.Seen.Returning()[0] // any member of the new cluster
+	member := c.Observed.Returning()[0] // any member of the new cluster
 	ending := "The old cluster still has all its data. This apply first deletes the new one"
 	if isCommitted := !member.Undecided; isCommitted {
 		targetPoint, undoPoint := member.Tags.Restored, member.Config[app.KeyPendingReturn]

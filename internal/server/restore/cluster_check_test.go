@@ -32,7 +32,7 @@ func TestToWhichRestorePointAClusterMayReturn(t *testing.T) {
 		change := PlannedApp{Plan: plan.Plan{Versions: postgres.Renderer{}.Type().Versions, Rendered: map[string]plan.Rendered{"0": {}, "1": {}}}}
 		change.Want.App.Name, change.Want.App.Version = "db", "17.6"
 
-		all := Reformation{Target: &p, Undo: "db-g1-17.6"}.problems(change)
+		all := ClusterReturn{Target: &p, UndoPointName: "db-g1-17.6"}.problems(change)
 		if last := all[len(all)-1]; (last.WarningTitle == "") != c.refused || !strings.Contains(last.Err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", c.what, all, c.want)
 		}

@@ -19,8 +19,8 @@ const format0Prefix = "homelab-ops-before-"
 // later, so the shortened form matches too.
 func matchesName(stored, name string) bool { return stored == name || shortenName(stored) == name }
 
-// Convert renames the snapshots that an interrupted update has left in format 0 to the names that the current release expects.
-func (s *Store) Convert(ctx context.Context, a inventory.App) error {
+// ConvertFormat0 renames the snapshots that an interrupted update has left in format 0 to the names that the current release expects.
+func (s *Store) ConvertFormat0(ctx context.Context, a inventory.App) error {
 	for _, key := range a.Keys() {
 		old := a.Replicas[key].Active
 		for _, i := range a.Replicas[key].Retired {

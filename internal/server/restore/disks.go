@@ -16,7 +16,7 @@ import (
 
 // diskSnapshot returns the name of the root disk snapshots of the journal's rollout.
 func (j Journal) diskSnapshot() string {
-	return fmt.Sprintf("homelabops-rollback-%.4x", sha256.Sum256([]byte(j.Group)))
+	return fmt.Sprintf("homelabops-rollback-%.4x", sha256.Sum256([]byte(j.RolloutID)))
 }
 
 // forEachDisk runs a snapshot operation on each instance in j.Disks, and returns the instances for which it succeeded. It stops with an error only if

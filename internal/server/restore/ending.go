@@ -22,9 +22,9 @@ const (
 // resolution decides how to end the rollout, given the instances of all Apps in the journal.
 func (j Journal) resolution(instances []*inventory.Instance) resolution {
 	// A rollout is committed once any instance has the rollout's ID in app.KeyCommitted.
-	isCommitted := slices.ContainsFunc(instances, func(i *inventory.Instance) bool { return i.Config[app.KeyCommitted] == j.Group })
+	isCommitted := slices.ContainsFunc(instances, func(i *inventory.Instance) bool { return i.Config[app.KeyCommitted] == j.RolloutID })
 	switch {
-	case isCommitted && !j.Restoring:
+	case isCommitted && !j.IsRestoring:
 		return endCommitted
 	case !j.isSafeToRestore(instances):
 		return endSetAside
@@ -38,7 +38,7 @@ func (j Journal) isSafeToRestore(instances []*inventory.Instance) bool {
 	// The old instances are those that the rollout has suspended (stopped, but kept for a rollback) for the journal's restore point. WasSuspended, in
 	// the past tense, means that an instance has been started again.
 	old := slices.DeleteFunc(slices.Clone(instances), func(i *inventory.Instance) bool { return i.SuspendedFor() != j.Name })
-	return (len(old) > 0 || !j.Replaces) && !slices.ContainsFunc(old, (*inventory.Instance).WasSuspended)
+	return (len(old) > 0 || !j.HasOldInstances) && !slices.ContainsFunc(old, (*inventory.Instance).WasSuspended)
 }
 
 // preparationSteps selects the steps that Resolve takes before it restores the volumes. They run in the order of the fields.
@@ -53,8 +53,8 @@ type preparationSteps struct {
 // recent start of any instance of the journal's Apps.
 func (j Journal) stepsBeforeRestore(keep Keeping, lastStart time.Time) preparationSteps {
 	// An instance that was never stopped can write without a new start, until a rollback stops it and begins to restore.
-	hasRun := lastStart.After(j.LastStart) || (j.InUse && !j.Restoring)
-	isSaveRequested := j.Served != nil && !j.Restoring
+	hasRun := lastStart.After(j.LastStart) || (j.IsDataInUse && !j.IsRestoring)
+	isSaveRequested := j.FailedPoint != nil && !j.IsRestoring
 	// Ask whether the data would be saved if the failed version had run. Each step below adds its own condition for that.
 	wantsData := DecideFailedData(FailedRun{HasRun: true, UserDiscards: keep == KeepNothing}) == SaveFailedData
 
@@ -63,6 +63,6 @@ func (j Journal) stepsBeforeRestore(keep Keeping, lastStart time.Time) preparati
 		saveInterrupted:  hasRun && wantsData && keep != KeepNoted,
 		saveFailedData:   isSaveRequested && wantsData,
 		deleteFailedData: isSaveRequested && !wantsData,
-		recordRestoring:  hasRun || !j.Restoring,
+		recordRestoring:  hasRun || !j.IsRestoring,
 	}
 }

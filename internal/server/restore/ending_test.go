@@ -19,9 +19,9 @@ func TestHowAJournalEnds(t *testing.T) {
 		earlier   = tagged(app.KeySuspension, `{"point": "shop-g0"}`, false)
 		candidate = tagged(app.KeyPending, "this", false)
 		committed = tagged(app.KeyCommitted, "this", false)
-		replacing = Journal{Name: "shop-g1", Group: "this", Replaces: true}
-		restoring = Journal{Name: "shop-g1", Group: "this", Replaces: true, Restoring: true}
-		adding    = Journal{Name: "shop-g1", Group: "this"}
+		replacing = Journal{Name: "shop-g1", RolloutID: "this", HasOldInstances: true}
+		restoring = Journal{Name: "shop-g1", RolloutID: "this", HasOldInstances: true, IsRestoring: true}
+		adding    = Journal{Name: "shop-g1", RolloutID: "this"}
 	)
 	for _, c := range []struct {
 		name      string
@@ -57,17 +57,17 @@ func TestWhatIsKeptBeforeARestore(t *testing.T) {
 		since   time.Duration // from the journal to the last start
 		want    want
 	}{
-		{"a later apply keeps what a running database has written", Journal{InUse: true}, KeepAll, idle, want{saveInterrupted: true, recordRestoring: true}},
-		{"it doesn't take half-restored data for that", Journal{InUse: true, Restoring: true}, KeepAll, idle, want{}},
+		{"a later apply keeps what a running database has written", Journal{IsDataInUse: true}, KeepAll, idle, want{saveInterrupted: true, recordRestoring: true}},
+		{"it doesn't take half-restored data for that", Journal{IsDataInUse: true, IsRestoring: true}, KeepAll, idle, want{}},
 		{"an apply discards what its new version wrote without clients", Journal{}, KeepNoted, ran, want{recordRestoring: true}},
-		{"an apply keeps what clients could write", Journal{Served: served}, KeepNoted, ran, want{saveFailedData: true, recordRestoring: true}},
+		{"an apply keeps what clients could write", Journal{FailedPoint: served}, KeepNoted, ran, want{saveFailedData: true, recordRestoring: true}},
 		{"a later apply keeps the data if an instance has run", Journal{}, KeepAll, ran, want{saveInterrupted: true, recordRestoring: true}},
 		{"a later apply keeps nothing if no instance has run", Journal{}, KeepAll, idle, want{recordRestoring: true}},
-		{"a later apply keeps what the earlier one meant to", Journal{Served: served}, KeepAll, idle, want{saveFailedData: true, recordRestoring: true}},
-		{"the user can have all discarded", Journal{Served: served}, KeepNothing, ran, want{deleteFailedData: true, recordRestoring: true}},
-		{"half-restored data is not kept", Journal{Served: served, Restoring: true}, KeepAll, idle, want{}},
-		{"what was kept before the restore began is not deleted", Journal{Served: served, Restoring: true}, KeepNothing, idle, want{}},
-		{"half-restored data is kept if an instance has run on it", Journal{Restoring: true}, KeepAll, ran, want{saveInterrupted: true, recordRestoring: true}},
+		{"a later apply keeps what the earlier one meant to", Journal{FailedPoint: served}, KeepAll, idle, want{saveFailedData: true, recordRestoring: true}},
+		{"the user can have all discarded", Journal{FailedPoint: served}, KeepNothing, ran, want{deleteFailedData: true, recordRestoring: true}},
+		{"half-restored data is not kept", Journal{FailedPoint: served, IsRestoring: true}, KeepAll, idle, want{}},
+		{"what was kept before the restore began is not deleted", Journal{FailedPoint: served, IsRestoring: true}, KeepNothing, idle, want{}},
+		{"half-restored data is kept if an instance has run on it", Journal{IsRestoring: true}, KeepAll, ran, want{saveInterrupted: true, recordRestoring: true}},
 	} {
 		c.journal.LastStart = noon
 		if got := c.journal.stepsBeforeRestore(c.keep, noon.Add(c.since)); got != c.want {

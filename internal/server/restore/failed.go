@@ -24,7 +24,7 @@ type Failing struct {
 // Pass the result to Keep or RecordServed.
 func (s *Store) AfterFailure(before Point, all ...Failing) Point {
 	p := Point{
-		Name: timestampedName(before.Owner, volume.FailedWord, s.Volumes.Clock.Now()), Owner: before.Owner, Reason: Failed, Joint: before.Joint,
+		Name: timestampedName(before.Owner, volume.FailedWord, s.Volumes.Clock.Now()), Owner: before.Owner, Reason: Failed, IsJoint: before.IsJoint,
 		Apps: slices.Clone(before.Apps), Volumes: slices.Clone(before.Volumes),
 	}
 	for n := range p.Apps {
@@ -66,7 +66,7 @@ func (s *Store) takeAndMoveAside(ctx context.Context, p Point) error {
 	}
 
 	for _, v := range p.Volumes {
-		isManaged := !v.Existing
+		isManaged := !v.IsUnmanaged
 		blocksRollback, err := s.Volumes.Blocks(ctx, v.location(), v.Name, isManaged)
 		if err == nil && (blocksRollback || v.isMovedCopy) { // a rollback deletes a copy on another pool or node
 			var spare string
@@ -93,7 +93,7 @@ func (s *Store) RecordServed(ctx context.Context, name string, p Point) error {
 	if err != nil {
 		return err
 	}
-	j.Served, j.ServedName = &p, p.Name
+	j.FailedPoint, j.FailedPointName = &p, p.Name
 	return s.writeJournal(ctx, a.Journal.Name, a.Journal.Description, j)
 }
 

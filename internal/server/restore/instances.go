@@ -81,9 +81,9 @@ func (s *Store) RestoreApps(ctx context.Context, names []string, p Point) error 
 	return err
 }
 
-// Stopped returns those of the named upstreams that have an instance for StartApp to start. It leaves out upstreams whose own apply was interrupted,
+// StoppedUpstreams returns those of the named upstreams that have an instance for StartApp to start. It leaves out upstreams whose own apply was interrupted,
 // that have running = false, or that have an instance on an offline node.
-func (s *Store) Stopped(ctx context.Context, names []string) ([]inventory.App, error) {
+func (s *Store) StoppedUpstreams(ctx context.Context, names []string) ([]inventory.App, error) {
 	var all []inventory.App
 	for _, name := range names {
 		a, err := s.readApp(ctx, name)

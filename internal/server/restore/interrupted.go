@@ -60,7 +60,7 @@ func (s *Store) saveInterrupted(ctx context.Context, j Journal, apps []inventory
 		for _, i := range a.Instances() {
 			at := slices.IndexFunc(p.Apps, func(one App) bool { return one.Name == a.Name })
 			hasRun := started[i.Name].After(j.LastStart)
-			wasReturning := j.Point.Reason == Return && !j.Restoring
+			wasReturning := j.Point.Reason == Return && !j.IsRestoring
 			if at >= 0 && j.isNewInstance(i) && (hasRun || wasReturning) {
 				p.Apps[at] = appRecordOf(i, j.Images[a.Name])
 			}

@@ -21,28 +21,28 @@ import (
 
 // Journal is the record of a rollout that may still have to be rolled back. It is stored as JSON in the tag app.KeyJournal.
 type Journal struct {
-	Name     string            `json:"name"`     // the name of Point, which the JSON form of a Point omits
-	Point    Point             `json:"point"`    // the restore point that a rollback restores
-	Group    string            `json:"group"`    // the rollout's ID, which the new instances have in app.KeyPending
-	Images   map[string]string `json:"images"`   // the names of the new images, keyed by App
-	Replaces bool              `json:"replaces"` // the rollout has suspended (stopped, but kept) old instances
+	Name            string            `json:"name"`     // the name of Point, which the JSON form of a Point omits
+	Point           Point             `json:"point"`    // the restore point that a rollback restores
+	RolloutID       string            `json:"group"`    // the rollout's ID, which the new instances have in app.KeyPending
+	Images          map[string]string `json:"images"`   // the names of the new images, keyed by App
+	HasOldInstances bool              `json:"replaces"` // the rollout has suspended (stopped, but kept) old instances
 	// LastStart is the latest start of any instance of the Apps when the journal was written, by the server's clock.
-	LastStart time.Time `json:"last_start"`
-	Restoring bool      `json:"restoring,omitempty"` // a rollback has begun to restore volumes
-	// InUse is set if an instance keeps running on the data. The data can then change even though no instance starts after LastStart.
-	InUse bool `json:"in_use,omitempty"`
+	LastStart   time.Time `json:"last_start"`
+	IsRestoring bool      `json:"restoring,omitempty"` // a rollback has begun to restore volumes
+	// IsDataInUse is set if an instance keeps running on the data. The data can then change even though no instance starts after LastStart.
+	IsDataInUse bool `json:"in_use,omitempty"`
 	// Disks names the instances whose root disks a rollback resets.
 	Disks []string `json:"disks,omitempty"`
-	// Served is set if clients could write to the new version. It describes the restore point in which a rollback saves that data first.
-	Served     *Point `json:"served,omitempty"`
-	ServedName string `json:"served_name,omitempty"` // the name of that restore point, which the JSON form of a Point omits
+	// FailedPoint is set if clients could write to the new version. It describes the restore point in which a rollback saves that data first.
+	FailedPoint     *Point `json:"served,omitempty"`
+	FailedPointName string `json:"served_name,omitempty"` // the name of that restore point, which the JSON form of a Point omits
 
 	Apps []string `json:"-"` // the Apps that the journal covers, in start order; stored in app.KeyJournalApps
 }
 
-// Open writes the journal to the named instance, which must not be deleted before the rollout is committed. It then takes the snapshots of the root
+// OpenJournal writes the journal to the named instance, which must not be deleted before the rollout is committed. It then takes the snapshots of the root
 // disks in j.Disks.
-func (s *Store) Open(ctx context.Context, instance string, j Journal) error {
+func (s *Store) OpenJournal(ctx context.Context, instance string, j Journal) error {
 	raw, _, err := s.Incus.UseTarget(anyNode).GetInstance(ctx, instance)
 	if err != nil {
 		return fmt.Errorf("could not read %s: %w", instance, err)
@@ -74,8 +74,8 @@ func (s *Store) writeJournal(ctx context.Context, instance, description string, 
 	return nil
 }
 
-// Close removes the journal that covers the named App, if there is one.
-func (s *Store) Close(ctx context.Context, name string) error {
+// CloseJournal removes the journal that covers the named App, if there is one.
+func (s *Store) CloseJournal(ctx context.Context, name string) error {
 	a, err := s.readApp(ctx, name)
 	if err != nil || a.Journal == nil {
 		return err
@@ -98,10 +98,10 @@ func (s *Store) closeJournal(ctx context.Context, carrier *incus.Instance) error
 
 // Outcome is the result of Resolve.
 type Outcome struct {
-	Point    Point                 // the restore point of the rollout
-	Restored []string              // the Apps whose data was restored; all their instances are stopped
-	Reset    []string              // the instances whose root disks were restored
-	Stopped  []*inventory.Instance // the running instances that Resolve stopped and that weren't being replaced, in start order
+	Point      Point                 // the restore point of the rollout
+	Restored   []string              // the Apps whose data was restored; all their instances are stopped
+	ResetDisks []string              // the instances whose root disks were restored
+	Stopped    []*inventory.Instance // the running instances that Resolve stopped and that weren't being replaced, in start order
 }
 
 // Keeping says in which cases Resolve saves the current data as a restore point before it overwrites that data.
@@ -156,7 +156,7 @@ func (s *Store) Resolve(ctx context.Context, name string, keep Keeping) (Outcome
 	if err := s.Restore(ctx, j.Point, j.Point.Volumes); err != nil {
 		return outcome, err
 	}
-	outcome.Reset, err = s.forEachDisk(ctx, j, "reset the root disk", (*incus.Client).RestoreInstanceDisk)
+	outcome.ResetDisks, err = s.forEachDisk(ctx, j, "reset the root disk", (*incus.Client).RestoreInstanceDisk)
 	if err != nil {
 		return outcome, err
 	}
@@ -179,15 +179,15 @@ func (s *Store) prepareRestore(ctx context.Context, carrier *incus.Instance, j J
 	}
 	switch {
 	case steps.saveFailedData:
-		err = s.saveFailedData(ctx, *j.Served, keep)
+		err = s.saveFailedData(ctx, *j.FailedPoint, keep)
 	case steps.deleteFailedData:
-		err = s.Delete(ctx, *j.Served) // snapshots from an earlier attempt would keep using space
+		err = s.Delete(ctx, *j.FailedPoint) // snapshots from an earlier attempt would keep using space
 	}
 	if err != nil || !steps.recordRestoring {
 		return err
 	}
 
-	j.Restoring, j.LastStart = true, starts.latest()
+	j.IsRestoring, j.LastStart = true, starts.latest()
 	return s.writeJournal(ctx, carrier.Name, carrier.Description, j)
 }
 
@@ -199,8 +199,8 @@ func parseJournal(carrier *incus.Instance) (Journal, error) {
 	}
 	j.Apps = inventory.JournalApps(carrier)
 	j.Point.Name = j.Name
-	if j.Served != nil {
-		j.Served.Name = j.ServedName
+	if j.FailedPoint != nil {
+		j.FailedPoint.Name = j.FailedPointName
 	}
 	return j, app.CheckFormat("the journal on "+carrier.Name, j.Point.Format)
 }
@@ -227,7 +227,7 @@ func (s *Store) readJournal(ctx context.Context, carrier *incus.Instance) (Journ
 
 // isNewInstance reports whether the journal's rollout has created i.
 func (j Journal) isNewInstance(i *inventory.Instance) bool {
-	return i.Config[app.KeyPending] == j.Group
+	return i.Config[app.KeyPending] == j.RolloutID
 }
 
 // stopAll stops the instances in reverse order, and reattaches volumes that an interrupted restore has left detached. It returns the instances that

@@ -52,23 +52,23 @@ func interruptedUpdate(t *testing.T, j Journal, tags map[string]string) (*Store,
 	must(t, s.Instances.Tag(t.Context(), "web-0-g0", "", tags))
 	must(t, client.CreateStoragePoolVolume(t.Context(), incustest.DefaultPool, incus.StorageVolume{Name: webData}))
 
-	j.Apps, j.Group = []string{"web"}, "update"
+	j.Apps, j.RolloutID = []string{"web"}, "update"
 	j.Point = Point{Name: "web-g0", Owner: "web", Reason: Update, Volumes: []Volume{{App: "web", Name: webData, Pool: incustest.DefaultPool}}}
 	must(t, server.SetVolumeContent(incustest.DefaultPool, webData, "old"))
 	must(t, s.Take(t.Context(), j.Point))
 	must(t, server.SetVolumeContent(incustest.DefaultPool, webData, "new"))
 
-	if j.ServedName != "" {
+	if j.FailedPointName != "" {
 		served := j.Point
-		served.Name, served.Reason = j.ServedName, Failed
-		j.Served = &served
+		served.Name, served.Reason = j.FailedPointName, Failed
+		j.FailedPoint = &served
 	}
-	must(t, s.Open(t.Context(), "web-0-g0", j))
+	must(t, s.OpenJournal(t.Context(), "web-0-g0", j))
 	return s, server
 }
 
 func TestWhatTheEndOfAnInterruptedUpdateDoesToTheData(t *testing.T) {
-	served := Journal{ServedName: "web-failed"}
+	served := Journal{FailedPointName: "web-failed"}
 	for _, c := range []struct {
 		what          string
 		journal       Journal
@@ -79,8 +79,8 @@ func TestWhatTheEndOfAnInterruptedUpdateDoesToTheData(t *testing.T) {
 	}{
 		{what: "nothing has run", keep: KeepAll, content: "old"},
 		{what: "it is committed", tags: map[string]string{app.KeyCommitted: "update"}, content: "new"},
-		{what: "the old instances are gone", journal: Journal{Replaces: true}, content: "new", kept: "web-before-"},
-		{what: "an instance has run", journal: Journal{InUse: true}, keep: KeepAll, content: "old", kept: "web-interrupted-"},
+		{what: "the old instances are gone", journal: Journal{HasOldInstances: true}, content: "new", kept: "web-before-"},
+		{what: "an instance has run", journal: Journal{IsDataInUse: true}, keep: KeepAll, content: "old", kept: "web-interrupted-"},
 		{what: "clients could write", journal: served, content: "old", kept: "web-failed"},
 		{what: "the user wants no copy of that", journal: served, keep: KeepNothing, hasServed: true, content: "old"},
 	} {
@@ -104,7 +104,7 @@ func TestWhatTheEndOfAnInterruptedUpdateDoesToTheData(t *testing.T) {
 }
 
 func TestARollbackSaysThatItRestoresBeforeItDoes(t *testing.T) {
-	s, server := interruptedUpdate(t, Journal{InUse: true}, nil)
+	s, server := interruptedUpdate(t, Journal{IsDataInUse: true}, nil)
 	isRestore := func(r incustest.Request) bool {
 		return r.Method == http.MethodPut && strings.HasSuffix(r.Path, webData)
 	}
@@ -115,7 +115,7 @@ func TestARollbackSaysThatItRestoresBeforeItDoes(t *testing.T) {
 
 	server.Revive()
 	on, _ := server.Instance("web-0-g0")
-	if j, err := parseJournal(&on); err != nil || !j.Restoring {
+	if j, err := parseJournal(&on); err != nil || !j.IsRestoring {
 		t.Errorf("the next apply would take the restored data for new data: %+v, %v", j, err)
 	}
 }

@@ -57,7 +57,7 @@ func (p Point) qualifiesAsLeftover(newest map[string]activeInstance) bool {
 		return true
 	case !p.isAutoPruned(): // not taken for an update
 		return false
-	case p.Adds && len(p.Apps) > 0: // an update that adds an instance can succeed without replacing any
+	case p.AddsInstance && len(p.Apps) > 0: // an update that adds an instance can succeed without replacing any
 		return false
 	}
 	return !slices.ContainsFunc(p.Apps, func(a App) bool { return !a.Upstream && p.wasReplaced(a, newest) })

@@ -32,8 +32,8 @@ func TestWhichRestorePointsAreLeftovers(t *testing.T) {
 	adding := both
 	unrecorded := both
 	first := of("shop-g0")
-	adding.Adds = true
-	first.Adds = true
+	adding.AddsInstance = true
+	first.AddsInstance = true
 	unrecorded.Format = 0
 
 	for _, c := range []struct {

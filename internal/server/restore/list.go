@@ -42,7 +42,7 @@ func (s *Store) List(ctx context.Context, owner string, apps []string) ([]Point,
 	}
 
 	// A clustered App keeps whole volumes instead of snapshots, so its restore points are found separately.
-	ofCluster, err := s.OfCluster(ctx, owner)
+	ofCluster, err := s.ClusterPoints(ctx, owner)
 	return append(ofCluster, all...), err
 }
 
@@ -64,7 +64,7 @@ func mountsOf(a inventory.App) []Volume {
 
 // ownersVolumes returns the custom volumes that are mounted by any App that shares its restore points with c.
 func (c PlannedApp) ownersVolumes() (all []Volume) {
-	for _, raw := range c.Seen.Project.OfOwner(c.Want.App.Owner) {
+	for _, raw := range c.Observed.Project.OfOwner(c.Want.App.Owner) {
 		for _, m := range inventory.MountsOf(raw.Devices) {
 			all = append(all, Volume{App: raw.Config[app.KeyApp], Name: m.Volume, Pool: m.Pool})
 		}
@@ -234,7 +234,7 @@ func (c pointCollector) points() []Point {
 func mergeByUpdate(all []Point) []Point {
 	var merged []Point
 	for _, p := range all {
-		at := slices.IndexFunc(merged, func(other Point) bool { return p.Run != "" && other.Run == p.Run })
+		at := slices.IndexFunc(merged, func(other Point) bool { return p.ApplyID != "" && other.ApplyID == p.ApplyID })
 		if at < 0 {
 			merged = append(merged, p)
 			continue

@@ -76,8 +76,8 @@ func (l Live) Nodes() (nodes []string) {
 	return nodes
 }
 
-// Unsettled reports whether an interrupted apply may have left the data between two versions.
-func (l Live) Unsettled() bool {
+// MayBeMidUpdate reports whether an interrupted apply may have left the data between two versions.
+func (l Live) MayBeMidUpdate() bool {
 	return slices.ContainsFunc(l.Instances, func(raw incus.Instance) bool {
 		inactiveButHasRun := app.InCurrentFormat(raw.Config)[app.KeyPhase] != string(app.Active) && raw.LastUsedAt.Unix() > 0
 		isStoppedForUpdate := inventory.IsSuspended(&raw)
@@ -94,10 +94,10 @@ const DefaultPause = time.Minute
 // power cut.
 type Moment struct {
 	Live
-	Purpose string        // part of the snapshots' name, so that moments with different purposes can coexist
-	Freeze  []string      // the instances to freeze
-	Limit   time.Duration // how long the instances may stay frozen
-	Record  PauseRecord   // required unless Freeze is empty
+	Purpose       string        // part of the snapshots' name, so that moments with different purposes can coexist
+	Freeze        []string      // the instances to freeze
+	FreezeTimeout time.Duration // how long the instances may stay frozen
+	Record        PauseRecord   // required unless Freeze is empty
 	// Confirm, if set, replaces the check that no instance has run during the snapshots. It is meant for a single volume whose instance keeps
 	// running, and returns an error if the snapshot must be discarded.
 	Confirm func(context.Context) error
@@ -113,7 +113,7 @@ type PauseRecord interface {
 func (m Moment) point() Point {
 	p := Point{Name: momentPrefix + m.Purpose, snapshotsAreKnown: true}
 	for _, have := range m.Volumes {
-		v := Volume{Name: have.Name, Pool: have.Pool, Node: have.Node, Existing: true} // marked as unmanaged, so that sameAs compares the location too
+		v := Volume{Name: have.Name, Pool: have.Pool, Node: have.Node, IsUnmanaged: true} // marked as unmanaged, so that sameAs compares the location too
 		p.Volumes, p.snapshots = append(p.Volumes, v), append(p.snapshots, snapshot{Volume: v, storedOn: v.Name, snapshotName: p.Name})
 	}
 	return p
@@ -145,12 +145,12 @@ func (s *Store) CloneMoment(ctx context.Context, m Moment, clone func(volume.Sto
 func (s *Store) takeMoment(ctx context.Context, m Moment) (time.Duration, error) {
 	freezes := len(m.Freeze) > 0
 	if freezes {
-		if err := m.Record.Write(ctx, m.Freeze, m.Limit); err != nil {
+		if err := m.Record.Write(ctx, m.Freeze, m.FreezeTimeout); err != nil {
 			return 0, fmt.Errorf("could not record the pause: %w", err)
 		}
 	}
 
-	pause, err := s.Instances.WhileFrozen(ctx, m.Freeze, m.Limit, func(ctx context.Context) error {
+	pause, err := s.Instances.WhileFrozen(ctx, m.Freeze, m.FreezeTimeout, func(ctx context.Context) error {
 		if err := s.takeSnapshots(ctx, m.point()); err != nil {
 			return err
 		}

@@ -55,7 +55,7 @@ func (p Point) leavesUnchanged(v Volume) bool {
 
 	// A shared volume gets no snapshot if the replicas are updated one by one (p isn't joint), or if instances of other Apps use it, which is
 	// possible for an unmanaged volume.
-	if v.Shared && (v.Existing || !p.Joint) {
+	if v.Shared && (v.IsUnmanaged || !p.IsJoint) {
 		return true
 	}
 

@@ -39,9 +39,9 @@ func TestWhichVolumeAReturnSpares(t *testing.T) {
 	const had, lacked = true, false
 	apps := []App{{Name: "web"}, {Name: "db", Upstream: true}}
 	var (
-		ofAll    = Point{Owner: "shop", Reason: Update, Joint: true, Apps: apps}
+		ofAll    = Point{Owner: "shop", Reason: Update, IsJoint: true, Apps: apps}
 		ofOne    = Point{Owner: "shop", Reason: Update, Apps: apps}
-		ofBackup = Point{Owner: "shop", Reason: Backup, Joint: true, Apps: apps}
+		ofBackup = Point{Owner: "shop", Reason: Backup, IsJoint: true, Apps: apps}
 	)
 	for _, c := range []struct {
 		what   string
@@ -62,7 +62,7 @@ func TestWhichVolumeAReturnSpares(t *testing.T) {
 		{"a shared one that it has", ofOne, Volume{App: "web", Shared: true}, had, false},
 		{"a shared one that a single replica's lacks", ofOne, Volume{App: "web", Shared: true}, lacked, true},
 		{"a shared one that that of all replicas lacks", ofAll, Volume{App: "web", Shared: true}, lacked, false},
-		{"a shared, existing one that it lacks", ofAll, Volume{App: "web", Shared: true, Existing: true}, lacked, true},
+		{"a shared, existing one that it lacks", ofAll, Volume{App: "web", Shared: true, IsUnmanaged: true}, lacked, true},
 
 		{"a volume that a backup has", ofBackup, Volume{App: "web"}, had, false},
 		{"a volume that a backup has excluded", ofBackup, Volume{App: "web"}, lacked, true},
@@ -90,7 +90,7 @@ func TestOnlyAVolumeWithAFolderIsAdopted(t *testing.T) {
 }
 
 func TestWhichVolumesAreTheSame(t *testing.T) {
-	managed, existing := Volume{Name: "data", Pool: "a"}, Volume{Name: "data", Pool: "a", Existing: true}
+	managed, existing := Volume{Name: "data", Pool: "a"}, Volume{Name: "data", Pool: "a", IsUnmanaged: true}
 	moved := Volume{Name: "data", Pool: "b"}
 	for _, c := range []struct {
 		what     string

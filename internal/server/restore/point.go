@@ -15,16 +15,16 @@ import (
 
 // Point is a restore point. Its JSON form is the record that is stored in the description of each of its snapshots.
 type Point struct {
-	Name    string    `json:"-"`
-	Format  int       `json:"format"`
-	Owner   string    `json:"owner"` // the App or the stack
-	Reason  Reason    `json:"reason"`
-	Time    time.Time `json:"time"`
-	Joint   bool      `json:"joint,omitempty"` // taken with all instances stopped at once; otherwise each replica has its own record
-	Run     string    `json:"run,omitempty"`   // ID of the apply, if it updated the replicas one by one
-	Adds    bool      `json:"adds,omitempty"`  // the update created an instance that replaced no old instance
-	Apps    []App     `json:"apps"`
-	Volumes []Volume  `json:"volumes"`
+	Name         string    `json:"-"`
+	Format       int       `json:"format"`
+	Owner        string    `json:"owner"` // the App or the stack
+	Reason       Reason    `json:"reason"`
+	Time         time.Time `json:"time"`
+	IsJoint      bool      `json:"joint,omitempty"` // taken with all instances stopped at once; otherwise each replica has its own record
+	ApplyID      string    `json:"run,omitempty"`   // ID of the apply, if it updated the replicas one by one
+	AddsInstance bool      `json:"adds,omitempty"`  // the update created an instance that replaced no old instance
+	Apps         []App     `json:"apps"`
+	Volumes      []Volume  `json:"volumes"`
 
 	snapshots         []snapshot
 	seedVolumes       []volume.Stored // the whole volumes that a clustered App keeps instead of snapshots
@@ -76,12 +76,12 @@ func (n Next) DiffersFrom(i *inventory.Instance) bool {
 
 // Volume identifies a custom volume that is, or could be, part of a restore point.
 type Volume struct {
-	App      string `json:"app"`
-	Name     string `json:"name"`
-	Pool     string `json:"pool"`
-	Node     string `json:"node,omitempty"`
-	Existing bool   `json:"existing,omitempty"` // configured with `existing`, so the provider doesn't manage it
-	Shared   bool   `json:"shared,omitempty"`
+	App         string `json:"app"`
+	Name        string `json:"name"`
+	Pool        string `json:"pool"`
+	Node        string `json:"node,omitempty"`
+	IsUnmanaged bool   `json:"existing,omitempty"` // configured with `existing`, so the provider doesn't manage it
+	Shared      bool   `json:"shared,omitempty"`
 
 	isExternal     bool // an external volume of a stack
 	isSingleFile   bool // only a single file of the volume is mounted
@@ -94,7 +94,7 @@ func (v Volume) location() inventory.Location { return inventory.Location{Pool: 
 // sameAs reports whether v and other are the same volume. A managed volume is identified by its name alone, which it keeps when it moves. An
 // unmanaged volume must also be in the same location.
 func (v Volume) sameAs(other Volume) bool {
-	return v.Name == other.Name && ((!v.Existing && !other.Existing) || v.location() == other.location())
+	return v.Name == other.Name && ((!v.IsUnmanaged && !other.IsUnmanaged) || v.location() == other.location())
 }
 
 // snapshot is the snapshot of one volume in a restore point.
@@ -132,8 +132,8 @@ func (p Point) Has(name string) bool {
 	return there
 }
 
-// Leaves records that the named App switches to the image next after the restore point.
-func (p *Point) Leaves(name string, next Next) {
+// SetNextImage records that the named App switches to the image next after the restore point.
+func (p *Point) SetNextImage(name string, next Next) {
 	if at := slices.IndexFunc(p.Apps, func(a App) bool { return a.Name == name }); at >= 0 {
 		p.Apps[at].Next = &next
 	}
@@ -142,8 +142,8 @@ func (p *Point) Leaves(name string, next Next) {
 	}
 }
 
-// Inherits adds an App that has no instance, but takes over existing data. last is the image build that last ran on that data.
-func (p *Point) Inherits(name string, last plan.Build) {
+// AddInheritedApp adds an App that has no instance, but takes over existing data. last is the image build that last ran on that data.
+func (p *Point) AddInheritedApp(name string, last plan.Build) {
 	if !p.Has(name) {
 		p.Apps = append(p.Apps, App{
 			Name: name, Version: last.Version, Image: last.Image, Fingerprint: last.Fingerprint, Digest: last.Digest, Downloaded: last.Downloaded,

@@ -19,7 +19,7 @@ const keptFailures = 3
 
 // Pruning lists the restore points that an apply may delete. The plan and the apply compute it in the same way, before anything changes.
 type Pruning struct {
-	Named []Point // the existing restore points that are deleted if the apply succeeds
+	ToDelete []Point // the existing restore points that are deleted if the apply succeeds
 
 	changes   []PlannedApp
 	keptNames []string // the names of all other existing restore points
@@ -48,7 +48,7 @@ func (s *Store) PlanPruning(ctx context.Context, changes []PlannedApp) (Pruning,
 		// the next update.
 		isSurplus := len(snapshots) > 0 && result.mayDelete(all[n], ifApplySucceeds) && !changes[0].Want.Prior.Replaced
 		if isSurplus || changes[0].reusesName(all[n].Name) {
-			result.Named = append(result.Named, all[n])
+			result.ToDelete = append(result.ToDelete, all[n])
 		} else {
 			result.keptNames = append(result.keptNames, all[n].Name)
 		}
@@ -75,12 +75,12 @@ func (p Pruning) mayDelete(one Point, succeeded bool) bool {
 
 // Warnings returns the warning that tells the user which restore points the apply will delete.
 func (p Pruning) Warnings() []inventory.Problem {
-	if len(p.Named) == 0 {
+	if len(p.ToDelete) == 0 {
 		return nil
 	}
 	var names []string
 	advice := ""
-	for _, one := range p.Named {
+	for _, one := range p.ToDelete {
 		if one.Reason == Update || one.Reason == Return {
 			advice = ". To keep more from before new images, increase rollout.keep_snapshots"
 		}
@@ -94,14 +94,14 @@ func (p Pruning) Warnings() []inventory.Problem {
 // destroyed App of the same name may have left such a restore point.
 func (c PlannedApp) reusesName(name string) bool {
 	return !c.Plan.Joint && c.Plan.Strategy == plan.Recreate && slices.ContainsFunc(c.Plan.Tasks, func(t plan.Task) bool {
-		return t.Action == plan.Replace && t.Current.Tags.Generation == c.Seen.NewestGeneration() &&
+		return t.Action == plan.Replace && t.Current.Tags.Generation == c.Observed.NewestGeneration() &&
 			name == nameBeforeReplacing(t.Current)
 	})
 }
 
 // expectedApp describes the App after the change, as far as that is known at plan time.
 func (c PlannedApp) expectedApp() App {
-	i, want := newestInstance(c.Seen), c.Want
+	i, want := newestInstance(c.Observed), c.Want
 	if i != nil && !c.Plan.Has(plan.Replace) {
 		return appRecordOf(i, want.App.Image)
 	}
@@ -115,7 +115,7 @@ func expectedPoint(changes []PlannedApp, volumes []Volume) []Point {
 	p := Point{Name: updatePointName(changes[0].Owner(), 0, ""), Owner: changes[0].Owner(), Reason: SameImage}
 	takesPoint := false
 	for _, c := range changes {
-		i, expected := newestInstance(c.Seen), c.expectedApp()
+		i, expected := newestInstance(c.Observed), c.expectedApp()
 		stopsOldFirst := c.Plan.Has(plan.Replace) && !c.Want.StartsFirst()
 		takesPoint = takesPoint || stopsOldFirst || c.Plan.Joint
 		if i != nil && c.Plan.Has(plan.Replace) && expectsOtherBuild(expected, i) {
@@ -140,18 +140,18 @@ func expectsOtherBuild(expected App, i *inventory.Instance) bool {
 // pendingFailedPoint returns the restore point in which an interrupted rollback has yet to save the data of the failed version, if there is one. The
 // apply takes that restore point before it does anything else.
 func pendingFailedPoint(changes []PlannedApp, existing []Point) []Point {
-	at := slices.IndexFunc(changes, func(c PlannedApp) bool { return c.Seen.Journal != nil })
+	at := slices.IndexFunc(changes, func(c PlannedApp) bool { return c.Observed.Journal != nil })
 	if at < 0 || changes[at].Want.Rollout.DiscardsFailedData {
 		return nil
 	}
-	j, err := parseJournal(changes[at].Seen.Journal)
-	if err != nil || j.Served == nil { // an unreadable journal makes the apply fail anyway
+	j, err := parseJournal(changes[at].Observed.Journal)
+	if err != nil || j.FailedPoint == nil { // an unreadable journal makes the apply fail anyway
 		return nil
 	}
-	if findPoint(existing, j.ServedName) != nil {
+	if findPoint(existing, j.FailedPointName) != nil {
 		return nil
 	}
-	return []Point{j.Served.withFakeSnapshots()}
+	return []Point{j.FailedPoint.withFakeSnapshots()}
 }
 
 // withFakeSnapshots returns p as if it had been taken, with a placeholder snapshot for each of its volumes.
@@ -182,7 +182,7 @@ func (s *Store) readPointsFor(ctx context.Context, changes []PlannedApp) (all []
 // It returns the fingerprints of the downloaded images that the deleted restore points needed, even together with an error.
 func (s *Store) Prune(ctx context.Context, p Pruning, succeeded bool) (map[string]bool, error) {
 	mayDeleteAny := succeeded && len(p.changes) > 0 && !p.returnsToPoint()
-	if !mayDeleteAny && !slices.ContainsFunc(p.Named, func(one Point) bool { return one.Reason == Failed }) {
+	if !mayDeleteAny && !slices.ContainsFunc(p.ToDelete, func(one Point) bool { return one.Reason == Failed }) {
 		return nil, nil
 	}
 
@@ -192,7 +192,7 @@ func (s *Store) Prune(ctx context.Context, p Pruning, succeeded bool) (map[strin
 		if err != nil {
 			return nil, err
 		}
-		changes[n].Seen = seen
+		changes[n].Observed = seen
 		if newestInstance(seen) != nil {
 			running[seen.Name] = appRecordOf(newestInstance(seen), c.Want.App.Image)
 		}

@@ -32,15 +32,15 @@ func volumesAtRisk(name string, set *volume.Set) []Volume {
 	return all
 }
 
-// Before returns the restore point to take before the instance old is replaced with one that runs the image next.
-func (c PlannedApp) Before(old *inventory.Instance, set *volume.Set, next Next) Point {
+// PointBefore returns the restore point to take before the instance old is replaced with one that runs the image next.
+func (c PlannedApp) PointBefore(old *inventory.Instance, set *volume.Set, next Next) Point {
 	name := old.Tags.App
 	p := Point{
-		Name: nameBeforeReplacing(old), Owner: name, Reason: SameImage, Run: c.Volumes.Run, Apps: []App{c.recordOfOld(old)},
+		Name: nameBeforeReplacing(old), Owner: name, Reason: SameImage, ApplyID: c.Volumes.Run, Apps: []App{c.recordOfOld(old)},
 		Volumes: volumesAtRisk(name, set),
 	}
 	if next.DiffersFrom(old) {
-		p.Leaves(name, next)
+		p.SetNextImage(name, next)
 	}
 	return p
 }
@@ -59,19 +59,19 @@ func (c PlannedApp) BeforeInheriting(set *volume.Set, last plan.Build, next Next
 	const generation = 0
 	now := c.Volumes.Clock.Now().UTC().Format(nameTimeLayout) // takes the place of the version in the name
 	p := Point{
-		Name: updatePointName(name, generation, now), Owner: name, Reason: Update, Run: c.Volumes.Run, Adds: true,
+		Name: updatePointName(name, generation, now), Owner: name, Reason: Update, ApplyID: c.Volumes.Run, AddsInstance: true,
 		Volumes: volumesAtRisk(name, set),
 	}
-	p.Inherits(name, last)
-	p.Leaves(name, next)
+	p.AddInheritedApp(name, last)
+	p.SetNextImage(name, next)
 	return p
 }
 
-// Awaited returns the information to store on an old instance when it is suspended, so that a rollback knows which of its volumes to restore. The
+// SuspensionVolumes returns the information to store on an old instance when it is suspended, so that a rollback knows which of its volumes to restore. The
 // volumes of a joint restore point all count as untouched here, because the journal restores them.
-func (p Point) Awaited(old *inventory.Instance) instance.Volumes {
+func (p Point) SuspensionVolumes(old *inventory.Instance) instance.Volumes {
 	devices := slices.Sorted(maps.Keys(old.Mounts))
-	if p.Joint {
+	if p.IsJoint {
 		return instance.Volumes{Untouched: devices, Point: p.Name}
 	}
 
@@ -127,15 +127,15 @@ func (s *Store) findReplicaPoint(
 // restorableVolume returns the volume that i mounts as device. stored is that volume as read from the server.
 func restorableVolume(i *inventory.Instance, device string, stored volume.Stored) Volume {
 	v := mountedVolume(i, device)
-	v.Existing = stored.Config[app.KeyApp] == ""
+	v.IsUnmanaged = stored.Config[app.KeyApp] == ""
 	return v
 }
 
-// ReturnOld restores the data of the suspended instance old during a rollback. It returns an error if a snapshot is missing.
+// RestoreOldData restores the data of the suspended instance old during a rollback. It returns an error if a snapshot is missing.
 //
 // set is nil if the instance is going to be deleted. A missing snapshot then causes only a warning, and the restore point is deleted after the
 // restore.
-func (s *Store) ReturnOld(ctx context.Context, old *inventory.Instance, set *volume.Set) error {
+func (s *Store) RestoreOldData(ctx context.Context, old *inventory.Instance, set *volume.Set) error {
 	raw, _, err := s.Incus.UseTarget(anyNode).GetInstance(ctx, old.Name)
 	if err != nil {
 		return fmt.Errorf("could not read %s: %w", old.Name, err)
@@ -187,11 +187,11 @@ func (s *Store) missingError(v Volume, snapshot string) error {
 		"Then run `incus storage volume snapshot create %s %s %s%s` and apply again", missingText(v, snapshot), v.Pool, v.Name, snapshot, project)
 }
 
-// ReturnFound restores the data that existed before a replica's first instance started, and then deletes the temporary restore point of that data,
+// RestoreFoundData restores the data that existed before a replica's first instance started, and then deletes the temporary restore point of that data,
 // taken. first is nil if the instance is already gone.
 //
-// taken.Volumes lists the volumes that this apply has snapshotted. ReturnFound clears the list once they are restored.
-func (s *Store) ReturnFound(ctx context.Context, taken *Point, first *inventory.Instance, set *volume.Set) error {
+// taken.Volumes lists the volumes that this apply has snapshotted. RestoreFoundData clears the list once they are restored.
+func (s *Store) RestoreFoundData(ctx context.Context, taken *Point, first *inventory.Instance, set *volume.Set) error {
 	p, _, err := s.findReplicaPoint(ctx, taken.Name, first, set)
 	if err == nil {
 		err = s.Restore(ctx, p, appendUnique(p.Volumes, taken.Volumes))

@@ -39,7 +39,7 @@ func surplusSnapshots(all []Point, keep int, running map[string]App) [][]snapsho
 		isAtLimit := func(one snapshot) bool {
 			return len(slices.DeleteFunc(slices.Clone(countedVolumes[kind]), func(v Volume) bool { return !v.sameAs(one.Volume) })) >= limits[kind]
 		}
-		if p.Joint && slices.ContainsFunc(p.snapshots, isAtLimit) {
+		if p.IsJoint && slices.ContainsFunc(p.snapshots, isAtLimit) {
 			result[n] = p.snapshots // a joint restore point is deleted as a whole
 			continue
 		}

@@ -44,7 +44,7 @@ func incomplete(p Point) Point {
 }
 
 func joint(p Point) Point {
-	p.Joint = true
+	p.IsJoint = true
 	return p
 }
 

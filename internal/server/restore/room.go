@@ -2,19 +2,19 @@ package restore
 
 import "slices"
 
-// Room says which kinds of apply would delete none of the existing restore points, because the retention limits leave room. Its JSON field names are
+// RetentionRoom says which kinds of apply would delete none of the existing restore points, because the retention limits leave room. Its JSON field names are
 // stored, and must not change.
-type Room struct {
+type RetentionRoom struct {
 	Without   bool `json:"without,omitempty"`    // an apply that takes no restore point
 	SameImage bool `json:"same_image,omitempty"` // an update that keeps its images
 	Update    bool `json:"update,omitempty"`     // an update to another image
 }
 
-// RoomBeside computes the Room for the restore points of a stack, which must be sorted newest first. keep is rollout.keep_snapshots. If in doubt, it
+// RetentionRoomFor computes the RetentionRoom for the restore points of a stack, which must be sorted newest first. keep is rollout.keep_snapshots. If in doubt, it
 // reports that there is no room.
-func RoomBeside(all []Point, keep int) Room {
+func RetentionRoomFor(all []Point, keep int) RetentionRoom {
 	if len(all) == 0 {
-		return Room{}
+		return RetentionRoom{}
 	}
 
 	keepsAll := func(points []Point) bool {
@@ -23,11 +23,11 @@ func RoomBeside(all []Point, keep int) Room {
 	}
 	// withNewPoint predicts the list after an apply has taken a restore point of all volumes. Only the form of its name matters, not the generation.
 	withNewPoint := func(reason Reason) []Point {
-		next := Point{Name: updatePointName(all[0].Owner, 0, ""), Owner: all[0].Owner, Reason: reason, Joint: true}
+		next := Point{Name: updatePointName(all[0].Owner, 0, ""), Owner: all[0].Owner, Reason: reason, IsJoint: true}
 		for _, p := range all {
 			next.Volumes = appendUnique(next.Volumes, p.Volumes)
 		}
 		return append([]Point{next.withFakeSnapshots()}, all...)
 	}
-	return Room{Without: keepsAll(all), SameImage: keepsAll(withNewPoint(SameImage)), Update: keepsAll(withNewPoint(Update))}
+	return RetentionRoom{Without: keepsAll(all), SameImage: keepsAll(withNewPoint(SameImage)), Update: keepsAll(withNewPoint(Update))}
 }

@@ -26,12 +26,12 @@ type Users struct {
 // Take takes a restore point, and makes sure that the instances named in stopped don't run in the meantime. Snapshots that already exist under the
 // restore point's name are reused; call Delete first to avoid that. Take writes the record last, so a record implies that all snapshots were taken.
 func (s *Store) Take(ctx context.Context, p Point, stopped ...string) error {
-	return s.TakeBeside(ctx, p, Users{Stopped: stopped}, Early{})
+	return s.TakeBeside(ctx, p, Users{Stopped: stopped}, EarlySnapshots{})
 }
 
 // TakeBeside is like Take, but also accepts running instances, which it freezes while it takes the snapshots. It reuses the snapshots from TakeEarly,
 // unless an instance has run since.
-func (s *Store) TakeBeside(ctx context.Context, p Point, users Users, early Early) error {
+func (s *Store) TakeBeside(ctx context.Context, p Point, users Users, early EarlySnapshots) error {
 	discard := func() error {
 		return p.forEachVolume(func(v Volume) error { return s.Volumes.DeleteSnapshot(ctx, v.location(), v.Name, p.Name) })
 	}
@@ -53,8 +53,8 @@ func (s *Store) TakeBeside(ctx context.Context, p Point, users Users, early Earl
 	return s.Instances.WhileStopped(ctx, users.Stopped, take, discard)
 }
 
-// Early describes the snapshots that TakeEarly has taken. The zero value means that there are none.
-type Early struct {
+// EarlySnapshots describes the snapshots that TakeEarly has taken. The zero value means that there are none.
+type EarlySnapshots struct {
 	mayHaveSnapshots bool            // some snapshots may exist
 	volumes          []Volume        // the volumes that have a snapshot; nil unless all snapshots were taken
 	starts           instance.Starts // the last start times of the stopped instances, read before the snapshots
@@ -62,19 +62,19 @@ type Early struct {
 
 // TakeEarly takes the snapshots of a restore point ahead of TakeBeside, while Incus is still stopping instances whose processes have already ended.
 // It returns no error, because TakeBeside takes the snapshots again if they have failed.
-func (s *Store) TakeEarly(ctx context.Context, p Point, users Users) Early {
+func (s *Store) TakeEarly(ctx context.Context, p Point, users Users) EarlySnapshots {
 	starts, ended := s.Instances.HaveEnded(ctx, users.Stopped)
 	if !ended {
-		return Early{}
+		return EarlySnapshots{}
 	}
 	if err := s.snapshotFrozen(ctx, p, users.Running); err != nil {
-		return Early{mayHaveSnapshots: true}
+		return EarlySnapshots{mayHaveSnapshots: true}
 	}
-	return Early{mayHaveSnapshots: true, volumes: slices.Clone(p.Volumes), starts: starts}
+	return EarlySnapshots{mayHaveSnapshots: true, volumes: slices.Clone(p.Volumes), starts: starts}
 }
 
 // isStillValid reports whether the early snapshots can be used for p: they cover the same volumes, and no instance has started since.
-func (e Early) isStillValid(p Point, now instance.Starts) bool {
+func (e EarlySnapshots) isStillValid(p Point, now instance.Starts) bool {
 	return e.volumes != nil && slices.EqualFunc(e.volumes, p.Volumes, Volume.sameAs) && e.starts.Equal(now)
 }
 
@@ -176,7 +176,7 @@ var ErrMissing = errors.New("a snapshot is missing")
 // Restore restores the given volumes from a restore point. All instances that use them must be stopped.
 func (s *Store) Restore(ctx context.Context, p Point, volumes []Volume) error {
 	return s.forEachSnapshot(ctx, p, volumes, func(v Volume, from volume.Source) error {
-		isManaged := !v.Existing
+		isManaged := !v.IsUnmanaged
 		return s.Volumes.Return(ctx, v.location(), v.Name, from, isManaged)
 	})
 }

@@ -36,7 +36,7 @@ func (c PlannedApp) sharingProblems() []inventory.Problem {
 
 	// uses maps the other Apps to their upstreams, and owners maps each owned upstream to its owner.
 	uses, owners := map[string][]string{}, map[string]string{}
-	for _, raw := range c.Seen.Project.Instances {
+	for _, raw := range c.Observed.Project.Instances {
 		if name := raw.Config[app.KeyApp]; name != "" && name != self {
 			uses[name] = slices.AppendSeq(uses[name], maps.Values(app.Uses(raw.Config)))
 			for _, upstream := range app.RestoreUpstreams(raw.Config) { // the upstreams with restore = true

@@ -66,7 +66,7 @@ func TestWhoMayShareAnUpstreamThatARollbackRestores(t *testing.T) {
 		change.Want.App.AppSpec = renderer.AppSpec{
 			Name: "web", Upstreams: map[string]renderer.Upstream{"db": {App: "db"}}, Restore: map[string]bool{"db": c.owns},
 		}
-		change.Seen.Project.Instances = c.running
+		change.Observed.Project.Instances = c.running
 		if c.edit != nil {
 			c.edit(&change)
 		}

@@ -168,7 +168,7 @@ func (j *backupJob) cloneSource(ctx context.Context) error {
 		}
 		return nil
 	}
-	_, err = j.cloneMoment(ctx, restore.Moment{Live: live, Purpose: self.Purpose(), Limit: retry.CleanupTimeout, Confirm: confirm})
+	_, err = j.cloneMoment(ctx, restore.Moment{Live: live, Purpose: self.Purpose(), FreezeTimeout: retry.CleanupTimeout, Confirm: confirm})
 	return err
 }
 

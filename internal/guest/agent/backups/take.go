@@ -153,7 +153,7 @@ func (j *backupJob) freezeAndClone(ctx context.Context, w workload) error {
 
 	j.manifest = backup.Describe(w.owner, live, j.Clock.Now())
 	switch {
-	case live.Unsettled():
+	case live.MayBeMidUpdate():
 		return errUnfinishedApply
 	case len(j.manifest.Apps) < max(len(w.apps), 1): // w.apps is empty for a stack, which needs at least one App
 		return errors.New("one of its Apps has no instance, or its node is offline")
@@ -161,7 +161,7 @@ func (j *backupJob) freezeAndClone(ctx context.Context, w workload) error {
 		return fmt.Errorf("its volumes are on the nodes %s, but a backup needs them on one. Use one node, or a shared pool", inventory.Joined(live.Nodes()))
 	}
 
-	moment := restore.Moment{Live: live, Purpose: j.self.Purpose(), Limit: cmp.Or(w.maxPause, restore.DefaultPause)}
+	moment := restore.Moment{Live: live, Purpose: j.self.Purpose(), FreezeTimeout: cmp.Or(w.maxPause, restore.DefaultPause)}
 	for _, raw := range live.Instances {
 		if raw.Running() {
 			moment.Freeze = append(moment.Freeze, raw.Name)
