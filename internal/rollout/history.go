@@ -96,7 +96,7 @@ func (e *Engine) dataVolumes(ctx context.Context, w Workload) ([]volume.Stored, 
 	if w.IsStack {
 		stack = w.Name
 	}
-	return e.Volumes(nil).WithData(ctx, pools, stack, names)
+	return e.Volumes(nil).DataVolumes(ctx, pools, stack, names)
 }
 
 // RecordBuilds stores the builds that run now in the history of the workload's data. If complete is true, the workload has no services other than

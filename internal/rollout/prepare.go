@@ -123,7 +123,7 @@ func (rep *replica) volumesChangingNode() []string {
 func (r *run) lockExistingVolumes(ctx context.Context) error {
 	wanted := map[string]string{} // volume names, keyed by lock name
 	for _, rep := range r.replicas {
-		for _, v := range rep.volumes.Attaching() {
+		for _, v := range rep.volumes.NewlyAttached() {
 			wanted[lease.NameOf("volume", v.Pool, v.Node, v.Name)] = v.Name
 		}
 	}

@@ -157,7 +157,7 @@ func (f facts) mountedBy(last plan.Build, successor string, wants []plan.Request
 			continue
 		}
 
-		v := renderer.Volume{Name: name, Path: at, Common: ownedBy(stored.Identity().Holder(), name)}
+		v := renderer.Volume{Name: name, Path: at, Common: ownedBy(stored.Identity().Owner(), name)}
 		if hasSubpath {
 			v.Subpath = "/" + subpath
 		}

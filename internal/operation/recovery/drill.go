@@ -173,13 +173,13 @@ func (j *Job) fillSandbox(ctx context.Context, opened *openedBackup, names map[s
 	for _, v := range opened.Volumes {
 		p := volumes[v.Folder]
 		used := !v.Unused || hasMatch(j.desiredVolumes(), v)
-		if !used || names[v.Holder()] == "" { // nothing mounts the volume, or its service is not in the sandbox
+		if !used || names[v.Owner()] == "" { // nothing mounts the volume, or its service is not in the sandbox
 			delete(volumes, v.Folder)
 			continue
 		}
 		// Give the volume to the sandbox's copy of its owner.
-		sandboxed := volume.Identity{Name: p.Final, Config: p.Config}.For(names[v.Holder()])
-		volumes[v.Folder] = volume.Partial{Location: p.Location, Owner: temporary.SandboxName(j.owner()), Final: sandboxed.Name, Config: sandboxed.Config}
+		sandboxed := volume.Identity{Name: p.FinalName, Config: p.Config}.WithOwner(names[v.Owner()])
+		volumes[v.Folder] = volume.Partial{Location: p.Location, Owner: temporary.SandboxName(j.owner()), FinalName: sandboxed.Name, Config: sandboxed.Config}
 	}
 	return j.fillThroughAgent(ctx, temporary.SandboxName(j.owner()), opened, volumes, func(err error) error { return explainDrillDamage(opened, err) })
 }

@@ -69,7 +69,7 @@ func (j *Job) fillServerFolders(ctx context.Context, opened *openedBackup, pool 
 	}
 
 	name := temporary.SandboxName(j.owner())
-	p := volume.Partial{Location: inventory.Location{Pool: pool, Node: node}, Owner: name, Final: j.standInName()}
+	p := volume.Partial{Location: inventory.Location{Pool: pool, Node: node}, Owner: name, FinalName: j.standInName()}
 	p.Config = map[string]string{incus.ShiftedKey: "true"} // Incus maps the file owners for each instance that mounts the volume
 
 	folders := slices.DeleteFunc(slices.Clone(j.Folders), j.drillMountsLive)

@@ -54,7 +54,7 @@ func withResumeHint(err error) error {
 // fillThroughAgent mounts the volumes in an agent, below a folder with the given name (of the owner or its sandbox), and has the agent fill them.
 // checkResult receives the error of the download and returns the error to report. It is called with nil if there is nothing to download.
 func (j *Job) fillThroughAgent(ctx context.Context, name string, opened *openedBackup, volumes map[string]volume.Partial, checkResult func(error) error) error {
-	all := slices.SortedFunc(maps.Values(volumes), func(a, b volume.Partial) int { return strings.Compare(a.Final, b.Final) })
+	all := slices.SortedFunc(maps.Values(volumes), func(a, b volume.Partial) int { return strings.Compare(a.FinalName, b.FinalName) })
 	if len(all) == 0 {
 		return checkResult(nil)
 	}
@@ -133,7 +133,7 @@ func (j *Job) checkSpace(ctx context.Context, opened *openedBackup, volumes map[
 		if !used {
 			continue
 		}
-		begun, err := j.Engine.Volumes(nil).Begun(ctx, p)
+		begun, err := j.Engine.Volumes(nil).CanResume(ctx, p)
 		if err != nil {
 			return err
 		}

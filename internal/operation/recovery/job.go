@@ -87,13 +87,13 @@ func (j *Job) owner() string { return rollout.OwnerOf(j.Wants) }
 // ownsVolume reports whether a volume belongs to the group itself rather than to an upstream. A stack has no upstreams, so it owns every volume, including the
 // per-replica volumes, whose tags name a service as their owner.
 func (j *Job) ownsVolume(v volume.Identity) bool {
-	return j.Wants[0].App.IsService() || v.Holder() == j.owner()
+	return j.Wants[0].App.IsService() || v.Owner() == j.owner()
 }
 
 // isOwnerConfigured reports whether the stack or App that a volume belongs to is in the configuration. It is false for a per-replica volume of a
 // removed service. Job.live doesn't include such volumes.
 func (j *Job) isOwnerConfigured(v volume.Identity) bool {
-	return v.Holder() == j.owner() || slices.ContainsFunc(j.Wants, func(want plan.Request) bool { return want.App.Name == v.Holder() })
+	return v.Owner() == j.owner() || slices.ContainsFunc(j.Wants, func(want plan.Request) bool { return want.App.Name == v.Owner() })
 }
 
 // read sets j.clusterSource, and loads j.agents and j.live from the server.

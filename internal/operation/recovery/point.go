@@ -119,9 +119,9 @@ func (j *Job) createRestorePoint(ctx context.Context, opened *openedBackup, live
 		// The spare maps file owners as the live volume does, or else as the volume in the backup did.
 		spare.Config = inventory.Patched(spare.Config, map[string]string{incus.ShiftedKey: cmp.Or(live.Config[incus.ShiftedKey], v.Config[incus.ShiftedKey])})
 		spare.Config[app.KeyDownload] = j.owner()
-		spares[live.Name] = spare.Final
-		p.Volumes = append(p.Volumes, restore.Volume{App: v.Holder(), Name: live.Name, Pool: live.Pool, Node: live.Node})
-		if !slices.ContainsFunc(complete, func(have volume.Stored) bool { return have.Name == spare.Final && have.Location == spare.Location }) {
+		spares[live.Name] = spare.FinalName
+		p.Volumes = append(p.Volumes, restore.Volume{App: v.Owner(), Name: live.Name, Pool: live.Pool, Node: live.Node})
+		if !slices.ContainsFunc(complete, func(have volume.Stored) bool { return have.Name == spare.FinalName && have.Location == spare.Location }) {
 			missing[v.Folder] = spare
 		}
 	}

@@ -85,7 +85,7 @@ func (j *Job) planVolumes(ctx context.Context, opened *openedBackup) (map[string
 
 	all, configured := map[string]volume.Partial{}, j.desiredVolumes()
 	for _, v := range opened.Volumes {
-		p := volume.Partial{Location: inventory.Location{Pool: host.Root()["pool"], Node: node}, Owner: j.owner(), Final: v.Name, Config: maps.Clone(v.Config)}
+		p := volume.Partial{Location: inventory.Location{Pool: host.Root()["pool"], Node: node}, Owner: j.owner(), FinalName: v.Name, Config: maps.Clone(v.Config)}
 		at := slices.IndexFunc(configured, func(desired desiredVolume) bool { return desired.matches(v.Identity) })
 		if at >= 0 {
 			desired := configured[at]
@@ -96,7 +96,7 @@ func (j *Job) planVolumes(ctx context.Context, opened *openedBackup) (map[string
 			// Use the configured name, because the backup may come from another resource type, which names its volumes differently. The volumes of a
 			// stack, and those of a cluster member (whose names end in a generation), keep the name that they have in the manifest.
 			if desired.Common == nil && app.VolumeGeneration(v.Name) < 0 {
-				p.Final = desired.name
+				p.FinalName = desired.name
 			}
 		}
 		if live := findCounterpart(j.live.Volumes, v); live != nil {

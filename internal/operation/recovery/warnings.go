@@ -38,7 +38,7 @@ func (s groupState) restoreWarnings(opened *openedBackup, t warningTitles) []inv
 		}
 	}
 	for _, v := range opened.Volumes {
-		owner, _ := opened.App(v.Holder())
+		owner, _ := opened.App(v.Owner())
 		isOfUpstream := owner.Upstream != ""
 		isRestored := !isOfUpstream && !s.Excludes(v.Config[app.KeyVolume])
 		if isRestored && !v.Unused && !hasMatch(s.configuredVolumes, v) {

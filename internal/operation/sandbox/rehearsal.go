@@ -80,7 +80,7 @@ func (r *rehearsal) cloneVolumes(ctx context.Context, live restore.Live, names m
 	instances.Log(ctx, "clone the volumes for the rehearsal", app.StepLogFields())
 	_, err = r.Engine.PointStore().CloneMoment(ctx, moment, func(v volume.Stored) incus.StorageVolume {
 		// The clone belongs to the sandbox's copy of the owner, and has the storage settings of the original.
-		clone := v.Identity().For(names[v.Identity().Holder()])
+		clone := v.Identity().WithOwner(names[v.Identity().Owner()])
 		maps.Copy(clone.Config, volume.Untagged(v.Config))
 		return incus.StorageVolume{Name: clone.Name, Description: "volume " + v.Name + " during a rehearsal", Config: clone.Config}
 	})

@@ -78,7 +78,7 @@ func (s Sandbox) prepareTrial(ctx context.Context) (t *trial, err error) {
 		t.sandboxNames[want.App.Name] = t.name + strings.TrimPrefix(want.App.Name, owner)
 	}
 	if s.Wants[0].App.IsService() { // a service that the update removes is not in the sandbox
-		t.live.Volumes = slices.DeleteFunc(t.live.Volumes, func(v volume.Stored) bool { return t.sandboxNames[v.Identity().Holder()] == "" })
+		t.live.Volumes = slices.DeleteFunc(t.live.Volumes, func(v volume.Stored) bool { return t.sandboxNames[v.Identity().Owner()] == "" })
 	}
 	t.chooseUpstreams()
 

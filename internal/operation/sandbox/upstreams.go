@@ -88,7 +88,7 @@ func (t *trial) devicesOfCopy(raw incus.Instance, copies []volume.Stored) map[st
 		}
 		overrides[name] = map[string]string{"type": "none"}
 		for _, v := range copies {
-			if v.Identity().Same(t.live.Volumes[live].Identity().For(t.sandboxNames[appName])) {
+			if v.Identity().Same(t.live.Volumes[live].Identity().WithOwner(t.sandboxNames[appName])) {
 				source := v.Name + strings.TrimPrefix(rest[name]["source"], m.Volume) // keep the path within the volume
 				overrides[name] = inventory.Patched(rest[name], map[string]string{"pool": v.Pool, "source": source})
 			}

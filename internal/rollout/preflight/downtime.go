@@ -210,7 +210,7 @@ func (c PlannedChange) addDataSteps(ctx context.Context, e *Estimate, hasMeasure
 			snapshotsAreCopies := fleet.Find(c.Site.Pools, mounted.Pool).Driver == "dir"
 			isMoved := t.MovesData(device)
 			switch {
-			case isMoved && c.Volumes.CopiesAhead: // most of the data is copied while the old instance still serves
+			case isMoved && c.Volumes.CanCopyAhead: // most of the data is copied while the old instance still serves
 				e.unknownSteps = append(e.unknownSteps, "to copy what changes during the first copy")
 			case isMoved, isMajorUpgrade && snapshotsAreCopies:
 				used := c.Volumes.Usage(ctx, t.Current.LocationOf(device), mounted.Volume)

@@ -157,7 +157,7 @@ func (c *projectCheck) checkSnapshots(ctx context.Context, planned []plannedInst
 		if err != nil {
 			return err
 		}
-		for _, v := range volumes.Own() { // those that no other replica writes to
+		for _, v := range volumes.Unshared() { // those that no other replica writes to
 			switch name := v.Want.Name; {
 			case n.task.MovesData(name): // the volume is copied, so it needs no snapshot
 			case len(existingLocations[name]) > 0:

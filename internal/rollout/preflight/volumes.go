@@ -190,7 +190,7 @@ func (c PlannedChange) dataElsewhere(ctx context.Context, t plan.Task) ([]invent
 		return nil, err
 	}
 	var all []inventory.Problem
-	for _, v := range volumes.Own() {
+	for _, v := range volumes.Unshared() {
 		places := data[v.Want.Name]
 		if !isOnlyElsewhere(places, inventory.Location{Pool: v.Pool, Node: t.Replica.Node}) {
 			continue
@@ -223,7 +223,7 @@ func (c PlannedChange) moveNotices(ctx context.Context, t plan.Task) []inventory
 			size = " (" + humanize.IBytes(uint64(used)) + ")"
 		}
 		when := "while the replica is stopped"
-		if c.Volumes.CopiesAhead {
+		if c.Volumes.CanCopyAhead {
 			when = "while the replica runs, and what has changed meanwhile after its stop"
 		}
 		all = append(all, inventory.Problem{WarningTitle: "Data moves", Err: fmt.Errorf("the data of volume %s of replica %q%s is copied %s %s. "+

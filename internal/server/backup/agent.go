@@ -116,7 +116,7 @@ func (a Agent) Purpose() string {
 // that is never completed, so it keeps its temporary name until it is deleted.
 func (a Agent) Clone(v volume.Stored) volume.Partial {
 	config := inventory.Patched(volume.Untagged(v.Config), map[string]string{app.KeyPhase: string(app.Copying)})
-	return volume.Partial{Location: v.Location, Owner: a.Settings.Instance, Final: v.Name, Config: config}
+	return volume.Partial{Location: v.Location, Owner: a.Settings.Instance, FinalName: v.Name, Config: config}
 }
 
 // Tidy cleans up after an interrupted backup: it thaws the instances that the backup froze, and deletes the backup's snapshots, clones and helper

@@ -47,7 +47,7 @@ func Coverage(ctx context.Context, points *restore.Store, name string) ([]Item, 
 	}
 
 	c := coverage{name: name, project: project, statuses: agents.Statuses()}
-	isManaged := func(v volume.Stored) bool { return v.Identity().Holder() != "" } // it belongs to an App or a stack
+	isManaged := func(v volume.Stored) bool { return v.Identity().Owner() != "" } // it belongs to an App or a stack
 	c.volumes, err = points.Volumes.Where(ctx, project.Pools(), incus.AllNames, isManaged)
 	if err != nil {
 		return nil, err
@@ -159,7 +159,7 @@ func (c coverage) folderItem(raw incus.Instance, source string) Item {
 func (c coverage) volumeItem(raw incus.Instance, pool, name string) Item {
 	item := Item{Owner: ownerOf(raw), Kind: VolumeKind, Source: name}
 	at := slices.IndexFunc(c.volumes, func(v volume.Stored) bool {
-		holder := v.Identity().Holder()
+		holder := v.Identity().Owner()
 		return v.Pool == pool && v.Name == name && (holder == item.Owner || holder == raw.Config[app.KeyApp])
 	})
 	if at < 0 {

@@ -53,7 +53,7 @@ func (m Manifest) Excluded() []string {
 // VolumeKey returns "<App or stack>/<replica>/<configured name>" for a volume. Unlike the volume's name in Incus, this stays the same when a new
 // instance gets a new volume.
 func VolumeKey(v volume.Identity) string {
-	return path.Join(v.Holder(), v.Config[app.KeyReplica], v.Config[app.KeyVolume])
+	return path.Join(v.Owner(), v.Config[app.KeyReplica], v.Config[app.KeyVolume])
 }
 
 // App describes an App at the time of a backup. An empty string means that the value is unknown.
@@ -83,7 +83,7 @@ type Volume struct {
 // whichever member provides the data.
 func AsSeed(v volume.Identity) volume.Identity {
 	const noReplica, isShared = "", true // gives the name "<App>-<volume>"
-	name := app.VolumeName(v.Holder(), noReplica, v.Config[app.KeyVolume], isShared)
+	name := app.VolumeName(v.Owner(), noReplica, v.Config[app.KeyVolume], isShared)
 	return volume.Identity{Name: name, Config: inventory.Patched(v.Config, map[string]string{app.KeyReplica: ""})}
 }
 
@@ -148,8 +148,8 @@ func (m Manifest) For(owner string, upstreams map[string]string) Manifest {
 		}
 	}
 	for _, v := range m.Volumes {
-		if holder := newNames[v.Holder()]; holder != "" {
-			v.Identity = v.For(holder)
+		if holder := newNames[v.Owner()]; holder != "" {
+			v.Identity = v.WithOwner(holder)
 			renamed.Volumes = append(renamed.Volumes, v)
 		}
 	}

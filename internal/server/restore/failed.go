@@ -67,7 +67,7 @@ func (s *Store) takeAndMoveAside(ctx context.Context, p Point) error {
 
 	for _, v := range p.Volumes {
 		isManaged := !v.IsUnmanaged
-		blocksRollback, err := s.Volumes.Blocks(ctx, v.location(), v.Name, isManaged)
+		blocksRollback, err := s.Volumes.SnapshotBlocks(ctx, v.location(), v.Name, isManaged)
 		if err == nil && (blocksRollback || v.isMovedCopy) { // a rollback deletes a copy on another pool or node
 			var spare string
 			if spare, err = s.Volumes.MoveSnapshot(ctx, v.location(), v.Name, p.Name); err == nil {

@@ -55,7 +55,7 @@ func (s *Store) addLiveVolumes(ctx context.Context, l Live, project inventory.Pr
 			apps = append(apps, name)
 		}
 	}
-	l.Volumes, err = s.Volumes.WithData(ctx, project.Pools(), owner, apps)
+	l.Volumes, err = s.Volumes.DataVolumes(ctx, project.Pools(), owner, apps)
 	return l, err
 }
 

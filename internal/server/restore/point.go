@@ -158,7 +158,7 @@ func (p *Point) Include(a renderer.App, v volume.Placed) {
 
 // volumeFromPlaced converts a volume of a replica of the named App to a Volume. a is that App's configuration.
 func volumeFromPlaced(name string, a renderer.App, v volume.Placed) Volume {
-	return withConfig(Volume{App: name, Name: v.Name, Pool: v.Pool, Node: v.Node, isMovedCopy: v.Copy}, a, v.Want)
+	return withConfig(Volume{App: name, Name: v.Name, Pool: v.Pool, Node: v.Node, isMovedCopy: v.IsCopy}, a, v.Want)
 }
 
 // When formats the time of the restore point for a message.
@@ -177,7 +177,7 @@ func (p Point) snapshotFor(v Volume) (volume.Source, bool) {
 	if newest == nil {
 		return volume.Source{}, false
 	}
-	return volume.Source{Holder: newest.storedOn, Snapshot: newest.snapshotName}, true
+	return volume.Source{StoredOn: newest.storedOn, Snapshot: newest.snapshotName}, true
 }
 
 // Holders returns the volumes that store the restore point's snapshots or seeds, as "<pool>/<name>". On ZFS, these may be spares.

@@ -25,7 +25,7 @@ type NewName struct {
 func (s *Store) RewriteFor(ctx context.Context, newName NewName, stored []volume.Stored) error {
 	var volumes []Volume
 	for _, v := range stored {
-		volumes = append(volumes, Volume{App: v.Identity().Holder(), Name: v.Name, Pool: v.Pool, Node: v.Node})
+		volumes = append(volumes, Volume{App: v.Identity().Owner(), Name: v.Name, Pool: v.Pool, Node: v.Node})
 	}
 	points, err := s.readPoints(ctx, newName.From, volumes)
 	if err != nil {

@@ -25,7 +25,7 @@ import (
 func volumesAtRisk(name string, set *volume.Set) []Volume {
 	var all []Volume
 	for _, v := range set.Stored() {
-		if !v.Want.Shared && !v.New && !v.Copy {
+		if !v.Want.Shared && !v.IsNew && !v.IsCopy {
 			all = append(all, volumeFromPlaced(name, renderer.App{}, v)) // without the App's configuration, no volume counts as a stack's external one
 		}
 	}
@@ -97,7 +97,7 @@ func (s *Store) findReplicaPoint(
 ) (p Point, owned map[string]volume.Stored, err error) {
 	var all []Volume
 	if i != nil {
-		if owned, err = s.Volumes.Owned(ctx, i); err != nil {
+		if owned, err = s.Volumes.RestorableOf(ctx, i); err != nil {
 			return p, nil, err
 		}
 	}

@@ -71,7 +71,7 @@ func (l *volumeCache) volumeAndSpares(ctx context.Context, v Volume) ([]volume.S
 	}
 
 	return slices.DeleteFunc(slices.Clone(all), func(stored volume.Stored) bool {
-		isUnrelated := stored.Name != v.Name && !stored.SpareOf(v.Name)
+		isUnrelated := stored.Name != v.Name && !stored.IsSpareOf(v.Name)
 		isOnOtherNode := v.Node != "" && stored.Node != v.Node
 		return isUnrelated || isOnOtherNode
 	}), nil

@@ -8,7 +8,7 @@ import (
 )
 
 func TestWhatTheSweeperTakes(t *testing.T) {
-	partial := func(owner string) string { return volume.Partial{Owner: owner, Final: "shop-db"}.Name() }
+	partial := func(owner string) string { return volume.Partial{Owner: owner, FinalName: "shop-db"}.Name() }
 	for _, c := range []struct {
 		what, name       string
 		instance, volume bool

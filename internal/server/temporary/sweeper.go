@@ -72,7 +72,7 @@ func (s Sweeper) sweepInstances(ctx context.Context, project inventory.Project, 
 // deleteSandboxSnapshots deletes the snapshots from which the volumes of a sandbox were cloned. It ignores errors, for example from an offline node,
 // because the next pruning of restore points deletes the snapshots too.
 func (s Sweeper) deleteSandboxSnapshots(ctx context.Context, owner string) {
-	isManaged := func(v volume.Stored) bool { return v.Identity().Holder() != "" } // it belongs to an App or a stack
+	isManaged := func(v volume.Stored) bool { return v.Identity().Owner() != "" } // it belongs to an App or a stack
 	managed, err := s.Points.Volumes.Where(ctx, nil, incus.AllNames, isManaged)
 	if err == nil {
 		// A Moment is a set of temporary snapshots that are named after its Purpose.

@@ -28,7 +28,7 @@ const writebackMargin = 5 * time.Minute
 
 // CopyAhead makes the first copy of each volume that FindMoves has found. It can take a long time and can be cancelled.
 func (s *Set) CopyAhead(ctx context.Context) error {
-	if !s.store.CopiesAhead { // the server is too old for it
+	if !s.store.CanCopyAhead { // the server is too old for it
 		return nil
 	}
 	mayBeMounted := false

@@ -188,7 +188,7 @@ func TestWhatANewMemberDeletesToStartEmpty(t *testing.T) {
 			return err
 		}
 	}
-	joins, own := Replica{Joins: true}, renderer.Volume{Name: "data"}
+	joins, own := Replica{JoinsCluster: true}, renderer.Volume{Name: "data"}
 
 	outcomes{
 		unneeded:                            deleted,
@@ -197,7 +197,7 @@ func TestWhatANewMemberDeletesToStartEmpty(t *testing.T) {
 	}.check(t, starts(joins, true, own))
 	for _, other := range []cleanup{
 		starts(Replica{}, true, own),
-		starts(Replica{Joins: true, Candidate: &inventory.Instance{}}, true, own),
+		starts(Replica{JoinsCluster: true, Candidate: &inventory.Instance{}}, true, own),
 		starts(joins, false, own),
 		starts(joins, true, renderer.Volume{Shared: true}),
 		starts(joins, true, renderer.Volume{Existing: "mine"}),

@@ -64,7 +64,7 @@ func TestLabAttachedVolumeIsExchangedForItsSnapshot(t *testing.T) {
 	}
 	store := &Store{Env: Env{Incus: server, Clock: retry.SystemClock{}, Run: "RUN"}, App: "web", Project: project}
 	store.Log, store.Warn = func(context.Context, string, map[string]any) {}, func(_, format string, args ...any) { t.Logf(format, args...) }
-	if err := store.Return(t.Context(), inventory.Location{Pool: pool}, "web-0-data", Source{Holder: "web-0-data", Snapshot: "web-g0"}, true); err != nil {
+	if err := store.Return(t.Context(), inventory.Location{Pool: pool}, "web-0-data", Source{StoredOn: "web-0-data", Snapshot: "web-g0"}, true); err != nil {
 		t.Fatal(err)
 	}
 	cli("start", "web")

@@ -24,7 +24,7 @@ func (s *Store) perGeneration(v renderer.Volume) bool {
 // were never promoted or that MarkUnneeded marked as unneeded. Other volumes hold data of an earlier cluster, so it returns an error for them.
 func (s *Set) deleteLeftover(ctx context.Context, have *incus.StorageVolume, v Volume) (deleted bool, err error) {
 	switch {
-	case !s.store.perGeneration(v.Want) || !s.Joins || s.Candidate != nil || have.Config[app.KeyRun] == s.store.Run:
+	case !s.store.perGeneration(v.Want) || !s.JoinsCluster || s.Candidate != nil || have.Config[app.KeyRun] == s.store.Run:
 		return false, nil
 	case have.Config[app.KeyPhase] != string(app.Candidate):
 		return false, s.store.ofEarlierCluster()
@@ -40,7 +40,7 @@ func (s *Store) ofEarlierCluster() error {
 // needsEmpty reports whether the task's new instance joins a running cluster, and so must start with v empty. The task's steps decide,
 // because an App that Terraform replaces still has its instances while its successor is planned.
 func (s *Set) needsEmpty(t plan.Task, v Volume) bool {
-	return s.store.perGeneration(v.Want) && s.Joins && s.Candidate == nil && t.Steps.Has(plan.CheckCluster)
+	return s.store.perGeneration(v.Want) && s.JoinsCluster && s.Candidate == nil && t.Steps.Has(plan.CheckCluster)
 }
 
 // kept reports whether a volume has outlived its instance and holds data. A volume of a leftover instance may yet be deleted with it.

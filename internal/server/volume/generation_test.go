@@ -32,7 +32,7 @@ func (o oneVolume) GetStoragePoolVolumes(context.Context, string, incus.Names) (
 }
 
 func TestNewMemberIsRefusedTheVolumeOfAnEarlierCluster(t *testing.T) {
-	joins := Replica{Joins: true}
+	joins := Replica{JoinsCluster: true}
 	for _, c := range []struct {
 		what, volume            string
 		replica                 Replica
@@ -45,7 +45,7 @@ func TestNewMemberIsRefusedTheVolumeOfAnEarlierCluster(t *testing.T) {
 		{what: "shared", volume: ofWeb, replica: joins, shared: true},
 		{what: "for a new cluster", volume: ofWeb, replica: joins, founds: true},
 		{what: "for a recreated member", volume: ofWeb},
-		{what: "for an interrupted apply", volume: ofWeb, replica: Replica{Joins: true, Candidate: &inventory.Instance{}}},
+		{what: "for an interrupted apply", volume: ofWeb, replica: Replica{JoinsCluster: true, Candidate: &inventory.Instance{}}},
 	} {
 		have := stored(c.volume)
 		s := &Store{Env: Env{Incus: oneVolume{volume: have}}, App: "web", PerGeneration: true}

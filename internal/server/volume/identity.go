@@ -47,11 +47,11 @@ func NewestHistory(volumes []Stored) (newest plan.History) {
 	return newest
 }
 
-// Holder returns the name of the App or the stack that the volume belongs to.
-func (i Identity) Holder() string { return cmp.Or(i.Config[app.KeyApp], i.Config[app.KeyStack]) }
+// Owner returns the name of the App or the stack that the volume belongs to.
+func (i Identity) Owner() string { return cmp.Or(i.Config[app.KeyApp], i.Config[app.KeyStack]) }
 
-// For returns the identity that the volume would have if its App or stack were named holder.
-func (i Identity) For(holder string) Identity {
+// WithOwner returns the identity that the volume would have if its App or stack were named holder.
+func (i Identity) WithOwner(holder string) Identity {
 	config := maps.Clone(i.Config)
 	for _, key := range []string{app.KeyApp, app.KeyStack} {
 		if config[key] != "" {
@@ -59,10 +59,10 @@ func (i Identity) For(holder string) Identity {
 		}
 	}
 	// app.KeyDockerName is the name that Docker would give the volume, which is "<stack>_<key>" unless the Compose file sets another.
-	if key, isDefaultName := strings.CutPrefix(config[app.KeyDockerName], i.Holder()+"_"); isDefaultName {
+	if key, isDefaultName := strings.CutPrefix(config[app.KeyDockerName], i.Owner()+"_"); isDefaultName {
 		config[app.KeyDockerName] = holder + "_" + key
 	}
-	return Identity{holder + strings.TrimPrefix(i.Name, i.Holder()), config}
+	return Identity{holder + strings.TrimPrefix(i.Name, i.Owner()), config}
 }
 
 // Is reports whether i identifies the configured volume v of the given App and replica.
@@ -96,12 +96,12 @@ func Untagged(config map[string]string) map[string]string {
 // The spare's name is v's with suffix. owner is the App or the stack that cleans it up if it is never completed.
 func SpareFor(v Stored, owner, suffix string) Partial {
 	config := inventory.Patched(Untagged(v.Config), map[string]string{spareKey: v.Name})
-	return Partial{Location: v.Location, Owner: owner, Final: withSuffix(v.Name, suffix), Config: config}
+	return Partial{Location: v.Location, Owner: owner, FinalName: withSuffix(v.Name, suffix), Config: config}
 }
 
-// WithData returns the volumes that contain the current data of the stack named owner and of the given Apps. If a configured volume exists more than
+// DataVolumes returns the volumes that contain the current data of the stack named owner and of the given Apps. If a configured volume exists more than
 // once, it prefers the one in use, and then the newer one. pools names further pools to search if the client isn't allowed to list all pools.
-func (s *Store) WithData(ctx context.Context, pools []string, owner string, apps []string) (data []Stored, err error) {
+func (s *Store) DataVolumes(ctx context.Context, pools []string, owner string, apps []string) (data []Stored, err error) {
 	all, err := s.Where(ctx, pools, NamesOf(append([]string{owner}, apps...)...), func(v Stored) bool {
 		belongsToStack := owner != "" && v.Config[app.KeyStack] == owner && v.Name == owner+"-"+v.Config[app.KeyVolume]
 		belongsToApp := slices.Contains(apps, v.Config[app.KeyApp]) && strings.HasPrefix(v.Name, v.Config[app.KeyApp]+"-")

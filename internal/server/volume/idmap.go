@@ -20,7 +20,7 @@ func HasOwnIDs(config map[string]string) bool {
 //
 // None of the containers may be running. Restoring a snapshot undoes the setting.
 func (s *Set) ShareAcrossIDs(ctx context.Context) error {
-	for _, v := range s.Own() { // those that no other replica shares
+	for _, v := range s.Unshared() { // those that no other replica shares
 		have, _, err := s.here().GetStoragePoolVolume(ctx, v.Pool, v.Name)
 		if err != nil {
 			return err

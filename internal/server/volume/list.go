@@ -104,7 +104,7 @@ func split(all []Stored) (data, rest []Stored) {
 // Data returns where each of the replica's unshared volumes is stored, keyed by configured name. A volume can have several locations,
 // because the same name can exist in several pools or on several nodes.
 func (s *Set) Data(ctx context.Context) (map[string][]inventory.Location, error) {
-	own := s.Own()
+	own := s.Unshared()
 	if len(own) == 0 {
 		return nil, nil
 	}

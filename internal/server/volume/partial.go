@@ -33,21 +33,21 @@ func partialPrefixFor(owner string) string {
 // Partial describes a volume that is being filled.
 type Partial struct {
 	inventory.Location
-	Owner  string // the App or stack for which DeletePartials cleans up the volume
-	Final  string // the name that the volume gets once it is complete
-	Config map[string]string
-	Source string // identifies the data's origin; if set, the volume survives a failure, and a FillAll with the same Source resumes it
+	Owner     string // the App or stack for which DeletePartials cleans up the volume
+	FinalName string // the name that the volume gets once it is complete
+	Config    map[string]string
+	Source    string // identifies the data's origin; if set, the volume survives a failure, and a FillAll with the same Source resumes it
 }
 
 // PartialOf returns the Partial for importing data into v, which must be a volume that belongs to a stack (a common volume).
 func (s *Store) PartialOf(v renderer.Volume, at inventory.Location) Partial {
 	config := inventory.Patched(commonTags(v), map[string]string{app.KeyRun: s.Run})
-	return Partial{Location: at, Owner: v.Common.Owner, Final: v.Common.Name(), Config: config}
+	return Partial{Location: at, Owner: v.Common.Owner, FinalName: v.Common.Name(), Config: config}
 }
 
 // Name returns the temporary name that the volume has while it is being filled.
 func (p Partial) Name() string {
-	return fmt.Sprintf("%s%.8x", partialPrefixFor(p.Owner), sha256.Sum256([]byte(p.Final)))
+	return fmt.Sprintf("%s%.8x", partialPrefixFor(p.Owner), sha256.Sum256([]byte(p.FinalName)))
 }
 
 // FillAll creates the volumes under their temporary names, calls fill, and then gives them their final names and tags. fill may leave the volumes
@@ -63,7 +63,7 @@ func (s *Store) FillAll(ctx context.Context, all []Partial, fill func() error) (
 
 	for _, p := range all {
 		if err := s.createPartial(ctx, p); err != nil {
-			return fmt.Errorf("could not create volume %s in %s: %w", p.Final, p.Location, err)
+			return fmt.Errorf("could not create volume %s in %s: %w", p.FinalName, p.Location, err)
 		}
 	}
 	if err := fill(); err != nil {
@@ -71,7 +71,7 @@ func (s *Store) FillAll(ctx context.Context, all []Partial, fill func() error) (
 	}
 	for _, p := range all {
 		if err := s.finishPartial(context.WithoutCancel(ctx), p); err != nil {
-			return fmt.Errorf("could not give volume %s its name: %w", p.Final, err)
+			return fmt.Errorf("could not give volume %s its name: %w", p.FinalName, err)
 		}
 	}
 	return nil
@@ -90,13 +90,13 @@ func (s *Store) cleanUpPartial(ctx context.Context, p Partial) error {
 // description returns the volume's description in Incus, by which Begun recognizes its Source.
 func (p Partial) description() string {
 	if p.Source == "" {
-		return "volume " + p.Final
+		return "volume " + p.FinalName
 	}
-	return "volume " + p.Final + " from " + p.Source
+	return "volume " + p.FinalName + " from " + p.Source
 }
 
-// Begun reports whether an earlier FillAll from the same Source has left a volume that can be resumed.
-func (s *Store) Begun(ctx context.Context, p Partial) (bool, error) {
+// CanResume reports whether an earlier FillAll from the same Source has left a volume that can be resumed.
+func (s *Store) CanResume(ctx context.Context, p Partial) (bool, error) {
 	if p.Source == "" {
 		return false, nil
 	}
@@ -110,7 +110,7 @@ func (s *Store) Begun(ctx context.Context, p Partial) (bool, error) {
 
 // createPartial creates the volume under its temporary name, unless it can be resumed. It leaves out the tags, so that no App finds the volume yet.
 func (s *Store) createPartial(ctx context.Context, p Partial) error {
-	switch begun, err := s.Begun(ctx, p); {
+	switch begun, err := s.CanResume(ctx, p); {
 	case err != nil:
 		return err
 	case begun: // update the size, because the earlier attempt may have run out of space
@@ -138,7 +138,7 @@ func (s *Store) finishPartial(ctx context.Context, p Partial) error {
 	if err := s.setTags(ctx, s.at(p.Location), p.Pool, p.Name(), p.Config); err != nil {
 		return err
 	}
-	return s.at(p.Location).RenameStoragePoolVolume(ctx, p.Pool, p.Name(), p.Final)
+	return s.at(p.Location).RenameStoragePoolVolume(ctx, p.Pool, p.Name(), p.FinalName)
 }
 
 // DeletePartials deletes all partial volumes of an App or a stack.
@@ -149,9 +149,9 @@ func (s *Store) DeletePartials(ctx context.Context, owner string) error {
 // IsPartialOf reports whether name is the temporary name of a partial volume of the given App or stack.
 func IsPartialOf(owner, name string) bool { return strings.HasPrefix(name, partialPrefixFor(owner)) }
 
-// Copied records that the server has finished copying data into p, by removing the phase app.Copying. While a volume has that phase, deleting it
+// MarkCopied records that the server has finished copying data into p, by removing the phase app.Copying. While a volume has that phase, deleting it
 // first waits for all copy operations in the project.
-func (s *Store) Copied(ctx context.Context, p Partial) error {
+func (s *Store) MarkCopied(ctx context.Context, p Partial) error {
 	return s.setTags(ctx, s.at(p.Location), p.Pool, p.Name(), map[string]string{app.KeyPhase: ""})
 }
 

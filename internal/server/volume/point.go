@@ -49,23 +49,23 @@ func (s *Store) allInPool(ctx context.Context, pool string, names incus.Names) (
 // Placed is a volume of a replica, with its node. Node is empty if all nodes share the pool.
 type Placed struct {
 	Volume
-	Node string
-	New  bool // this apply has created the volume
-	Copy bool // the volume is copied from another pool or node, where the original stays for a rollback
+	Node   string
+	IsNew  bool // this apply has created the volume
+	IsCopy bool // the volume is copied from another pool or node, where the original stays for a rollback
 }
 
 // Stored returns the replica's volumes at the locations where its new instance uses them.
 func (s *Set) Stored() []Placed {
 	var all []Placed
 	for _, v := range s.All() {
-		all = append(all, Placed{Volume: v, Node: s.place(v).Node, New: s.isNew(v), Copy: s.copyOf(v) != nil})
+		all = append(all, Placed{Volume: v, Node: s.place(v).Node, IsNew: s.isNew(v), IsCopy: s.copyOf(v) != nil})
 	}
 	return all
 }
 
-// Owned returns the mounted volumes of an instance that its App may restore, keyed by device name. These are the replica's own volumes, and volumes
+// RestorableOf returns the mounted volumes of an instance that its App may restore, keyed by device name. These are the replica's own volumes, and volumes
 // that belong to no App.
-func (s *Store) Owned(ctx context.Context, i *inventory.Instance) (map[string]Stored, error) {
+func (s *Store) RestorableOf(ctx context.Context, i *inventory.Instance) (map[string]Stored, error) {
 	all := map[string]Stored{}
 	for device, mounted := range i.Mounts {
 		have, _, err := s.at(i.LocationOf(device)).GetStoragePoolVolume(ctx, mounted.Pool, mounted.Volume)
@@ -81,8 +81,8 @@ func (s *Store) Owned(ctx context.Context, i *inventory.Instance) (map[string]St
 	return all, nil
 }
 
-// SpareOf reports whether v is a spare of the named volume.
-func (v Stored) SpareOf(name string) bool {
+// IsSpareOf reports whether v is a spare of the named volume.
+func (v Stored) IsSpareOf(name string) bool {
 	return v.Config[spareKey] == name && v.Config[app.KeyApp] == ""
 }
 
@@ -91,7 +91,7 @@ func (v Stored) Original() string { return v.Config[spareKey] }
 
 // Source identifies the snapshot from which a volume is restored.
 type Source struct {
-	Holder   string // name of the volume that has the snapshot: the restored volume itself, or one of its spares
+	StoredOn string // name of the volume that has the snapshot: the restored volume itself, or one of its spares
 	Snapshot string
 }
 
@@ -103,7 +103,7 @@ func (s *Store) Return(ctx context.Context, place inventory.Location, volume str
 	// ZFS can't restore a full volume, so its size limit may have to be lifted for the restore.
 	err := s.restoreDespiteLimit(ctx, client, place.Pool, volume, func() error {
 		laterSnapshots, err := s.blockingSnapshots(ctx, place, volume, from.Snapshot)
-		if err == nil && len(laterSnapshots) == 0 && from.Holder == volume {
+		if err == nil && len(laterSnapshots) == 0 && from.StoredOn == volume {
 			if err = client.RestoreStoragePoolVolumeSnapshot(ctx, place.Pool, volume, from.Snapshot); !errors.Is(err, incus.ErrLaterSnapshot) {
 				return err
 			}
@@ -128,7 +128,7 @@ func (s *Store) Return(ctx context.Context, place inventory.Location, volume str
 
 // CloneSnapshot creates a volume with the data of a snapshot, in the same pool.
 func (s *Store) CloneSnapshot(ctx context.Context, place inventory.Location, from Source, clone incus.StorageVolume) error {
-	all, err := s.at(place).GetStoragePoolVolumeSnapshots(ctx, place.Pool, from.Holder)
+	all, err := s.at(place).GetStoragePoolVolumeSnapshots(ctx, place.Pool, from.StoredOn)
 	if err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func (s *Store) CloneSnapshot(ctx context.Context, place inventory.Location, fro
 			}
 		}
 	}
-	return s.copyInPool(ctx, place.Node, incus.StorageVolumeSource{Pool: place.Pool, Name: from.Holder + "/" + from.Snapshot, VolumeOnly: true}, clone)
+	return s.copyInPool(ctx, place.Node, incus.StorageVolumeSource{Pool: place.Pool, Name: from.StoredOn + "/" + from.Snapshot, VolumeOnly: true}, clone)
 }
 
 // copyInPool copies a volume or a snapshot. In a cluster, Incus needs a node for that even if all nodes share the pool.
@@ -171,5 +171,5 @@ func (s *Store) CheckSpaceOf(ctx context.Context, pools []fleet.Pool, i *invento
 		other.Volumes = append(other.Volumes, renderer.Volume{Name: device, Existing: i.Mounts[device].Volume})
 	}
 	neverMoves := func(string) bool { return false }
-	return other.Of(Replica{Current: i, Stays: true}).CheckSpace(ctx, neverMoves) // Stays: the replica keeps its instance
+	return other.Of(Replica{Current: i, KeepsInstance: true}).CheckSpace(ctx, neverMoves) // Stays: the replica keeps its instance
 }

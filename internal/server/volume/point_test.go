@@ -60,7 +60,7 @@ func TestAReturnKeepsLaterSnapshots(t *testing.T) {
 			}
 		}
 
-		err := s.Return(t.Context(), v.Location, v.Name, Source{Holder: v.Name, Snapshot: c.to}, c.isManaged)
+		err := s.Return(t.Context(), v.Location, v.Name, Source{StoredOn: v.Name, Snapshot: c.to}, c.isManaged)
 		hasSecond := slices.ContainsFunc(server.Volumes(), func(left incus.StorageVolume) bool {
 			there, _ := hasSnapshot(t.Context(), s.Incus, v.Pool, left.Name, "second")
 			return there
@@ -80,7 +80,7 @@ func TestAReturnUsesTheSnapshotOfItsHolder(t *testing.T) {
 	}
 
 	s.Log = func(context.Context, string, map[string]any) {}
-	if err := s.Return(t.Context(), v.Location, v.Name, Source{Holder: "spare", Snapshot: "first"}, false); err == nil {
+	if err := s.Return(t.Context(), v.Location, v.Name, Source{StoredOn: "spare", Snapshot: "first"}, false); err == nil {
 		t.Error("it has restored the volume's own snapshot of that name")
 	}
 }

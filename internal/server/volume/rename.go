@@ -39,7 +39,7 @@ func (s *Store) renameSpares(ctx context.Context, v Stored, name string) error {
 	}
 
 	for _, spare := range all {
-		isSpareOfV := spare.Original() == v.Name && spare.Identity().Holder() == "" // a spare belongs to no App or stack
+		isSpareOfV := spare.Original() == v.Name && spare.Identity().Owner() == "" // a spare belongs to no App or stack
 		if !isSpareOfV {
 			continue
 		}

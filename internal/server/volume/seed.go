@@ -24,7 +24,7 @@ import (
 func SeedFor(p Partial, point, tag string) Partial {
 	tags := map[string]string{app.KeyPoint: tag, app.KeyReplica: p.Config[app.KeyReplica], app.KeyVolume: p.Config[app.KeyVolume]}
 	p.Config = inventory.Patched(Untagged(p.Config), tags)
-	p.Final = withSuffix(p.Final, "-"+point)
+	p.FinalName = withSuffix(p.FinalName, "-"+point)
 	return p
 }
 
@@ -43,7 +43,7 @@ func (s *Store) Restored() bool { return s.restored }
 
 // seedNode returns the node that stores the replica's seeds, or "" if there is none.
 func (s *Set) seedNode() (node string) {
-	for _, v := range s.Own() {
+	for _, v := range s.Unshared() {
 		node = cmp.Or(node, s.store.seeds[volumeKey{s.Key, v.Want.Name}].Node)
 	}
 	return node
@@ -79,7 +79,7 @@ func (s *Set) cloneSeed(ctx context.Context, seed Stored, v Volume, clone incus.
 
 // Activate marks the volumes of a cluster member as holding the live data.
 func (s *Store) Activate(ctx context.Context, i *inventory.Instance) error {
-	owned, err := s.Owned(ctx, i)
+	owned, err := s.RestorableOf(ctx, i)
 	for _, v := range owned {
 		if err == nil && v.Config[app.KeyPhase] != "" {
 			err = s.setPhase(ctx, s.at(v.Location), v.Pool, v.Name, app.Active)

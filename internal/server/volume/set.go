@@ -19,16 +19,16 @@ import (
 
 // Replica contains the facts about a replica that determine the names, locations and owners of its volumes.
 type Replica struct {
-	Key        string
-	Node       string // node of the replica's new instance
-	Generation int
-	Current    *inventory.Instance // the active instance; nil for none
-	Candidate  *inventory.Instance // candidate reused from an interrupted apply; nil for none
-	Joins      bool                // whether the new instance copies its data from other members of the App's cluster
-	Stays      bool                // whether the replica keeps its current instance
-	Owner      string              // "UID" or "UID:GID" that owns new volumes; empty for root
-	Open       bool                // make new root-owned volumes world-writable, because the software may not run as root
-	UID, GID   int                 // own the files that are copied into the volume of a stack
+	Key           string
+	Node          string // node of the replica's new instance
+	Generation    int
+	Current       *inventory.Instance // the active instance; nil for none
+	Candidate     *inventory.Instance // candidate reused from an interrupted apply; nil for none
+	JoinsCluster  bool                // whether the new instance copies its data from other members of the App's cluster
+	KeepsInstance bool                // whether the replica keeps its current instance
+	Owner         string              // "UID" or "UID:GID" that owns new volumes; empty for root
+	Open          bool                // make new root-owned volumes world-writable, because the software may not run as root
+	UID, GID      int                 // own the files that are copied into the volume of a stack
 }
 
 // Volume is a custom volume of a replica.
@@ -60,8 +60,8 @@ func (s *Set) All() []Volume {
 	return all
 }
 
-// Own returns the volumes that only this replica writes to.
-func (s *Set) Own() []Volume {
+// Unshared returns the volumes that only this replica writes to.
+func (s *Set) Unshared() []Volume {
 	return slices.DeleteFunc(s.All(), func(v Volume) bool { return v.Want.Shared })
 }
 
@@ -75,7 +75,7 @@ func (s *Set) movable() []Volume {
 	if s.store.ofStack {
 		return nil
 	}
-	return s.Own()
+	return s.Unshared()
 }
 
 // pool returns the pool of a volume: the configured one, else the current one, else the default.
@@ -102,7 +102,7 @@ func (s *Set) name(v renderer.Volume) string {
 		return name
 	}
 	current, fresh := s.Current, app.VolumeOfGeneration(name, s.Generation)
-	if s.Joins {
+	if s.JoinsCluster {
 		if current.VolumeAt(v.Name) == fresh { // the current instance has taken over a volume of an earlier cluster
 			fresh = app.VolumeOfGeneration(name, s.Generation+1)
 		}
@@ -116,7 +116,7 @@ func (s *Set) here() Incus { return s.store.on(s.Node) }
 
 // place returns where v will be stored after this apply.
 func (s *Set) place(v Volume) inventory.Location {
-	if s.Stays && s.Current != nil {
+	if s.KeepsInstance && s.Current != nil {
 		if mounted, there := s.Current.Mounts[v.Want.Name]; there && mounted.Volume == v.Name {
 			return s.Current.LocationOf(v.Want.Name)
 		}

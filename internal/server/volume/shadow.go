@@ -73,7 +73,7 @@ func (s *Store) OfStack(ctx context.Context, stack string, apps []string) ([]Cla
 			return nil, err
 		}
 		for _, v := range all {
-			isSpare := slices.ContainsFunc(all, func(other Stored) bool { return v.SpareOf(other.Name) && isOwn(other) })
+			isSpare := slices.ContainsFunc(all, func(other Stored) bool { return v.IsSpareOf(other.Name) && isOwn(other) })
 			if isInLocalPool := v.Node != ""; isInLocalPool && (isOwn(v) || isSpare) {
 				found = append(found, v)
 			}

@@ -75,7 +75,7 @@ func (s *Set) CheckSpace(ctx context.Context, moves func(volume string) bool) []
 	}
 
 	needed := map[inventory.Location]uint64{}
-	for _, v := range s.Own() {
+	for _, v := range s.Unshared() {
 		pool := fleet.Find(s.store.Pools, v.Pool)
 		from := s.Current.LocationOf(v.Want.Name)
 		isMoving := moves(v.Want.Name)

@@ -35,7 +35,7 @@ func (s *Set) Sources(old *inventory.Instance) map[string]inventory.Location {
 
 // DeleteSources deletes the volumes from which the replica's data was copied. The caller must have detached them from all instances.
 func (s *Set) DeleteSources(ctx context.Context, sources map[string]inventory.Location) error {
-	for _, v := range s.Own() {
+	for _, v := range s.Unshared() {
 		from, there := sources[v.Want.Name]
 		if !there {
 			continue
@@ -85,7 +85,7 @@ func (s *Set) Settled() { s.copies = nil }
 
 // DeleteUnusedCopies deletes unused copies left over from earlier applies.
 func (s *Store) DeleteUnusedCopies(ctx context.Context, sets []*Set) error {
-	if !slices.ContainsFunc(sets, func(set *Set) bool { return len(set.Own()) > 0 }) {
+	if !slices.ContainsFunc(sets, func(set *Set) bool { return len(set.Unshared()) > 0 }) {
 		return nil
 	}
 	return s.sweepCopies(ctx, func(v Stored) bool {
@@ -111,7 +111,7 @@ func (s *Store) sweepCopies(ctx context.Context, unneeded func(Stored) bool) err
 
 // hasElsewhere reports whether stored is a duplicate: the replica uses the same volume under a different name or in a different location.
 func (s *Set) hasElsewhere(stored Stored) bool {
-	return slices.ContainsFunc(s.Own(), func(v Volume) bool {
+	return slices.ContainsFunc(s.Unshared(), func(v Volume) bool {
 		return stored.key() == volumeKey{s.Key, v.Want.Name} && (v.Name != stored.Name || s.place(v) != stored.Location)
 	})
 }

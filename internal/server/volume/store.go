@@ -67,7 +67,7 @@ type Store struct {
 	Volumes       []renderer.Volume // as configured
 	FixedName     bool              // the App has one instance; see plan.DesiredState
 	PerGeneration bool              // each generation of a replica has volumes of its own; see generation.go
-	CopiesAhead   bool              // the server has what Set.CopyAhead needs
+	CanCopyAhead  bool              // the server has what Set.CopyAhead needs
 	DefaultPool   string            // for volumes without a configured pool
 	Pools         []fleet.Pool      // all pools of the server
 	KnownPools    []string          // pools to search if the client isn't allowed to list all pools
@@ -90,7 +90,7 @@ func NewStore(env Env, at site.Site, kind renderer.Renderer, want plan.Request, 
 	return &Store{
 		Env: env, App: want.App.Name, Project: at.Project, Cluster: at.Mode == fleet.Cluster,
 		Volumes: want.App.Volumes, FixedName: want.FixedName, PerGeneration: clustered,
-		DefaultPool: at.DefaultPool, Pools: at.Pools, KnownPools: at.KnownPools, CopiesAhead: at.Server.HasExtension("custom_volume_sftp"),
+		DefaultPool: at.DefaultPool, Pools: at.Pools, KnownPools: at.KnownPools, CanCopyAhead: at.Server.HasExtension("custom_volume_sftp"),
 		forming: p.Forming && !p.Reforms(), reforms: p.Reforms(), rolls: p.Order == plan.Members, ofStack: want.App.IsService(),
 	}
 }

@@ -22,15 +22,15 @@ func (s *Store) OfTask(observed inventory.App, t plan.Task, node string) *Set {
 	keepsInstance := !t.Creates()
 	return s.Of(Replica{
 		Key: t.Replica.Key, Node: node, Generation: t.Generation, Current: current, Candidate: t.Candidate,
-		Joins: joinsRunningCluster, Stays: keepsInstance,
+		JoinsCluster: joinsRunningCluster, KeepsInstance: keepsInstance,
 	})
 }
 
-// Attaching returns the unshared volumes configured with `existing` that the new instance will mount and the current instance doesn't.
-func (s *Set) Attaching() []Stored {
+// NewlyAttached returns the unshared volumes configured with `existing` that the new instance will mount and the current instance doesn't.
+func (s *Set) NewlyAttached() []Stored {
 	var all []Stored
-	for _, v := range s.Own() {
-		getsNewInstance := !s.Stays
+	for _, v := range s.Unshared() {
+		getsNewInstance := !s.KeepsInstance
 		if v.Want.Existing != "" && getsNewInstance && s.Current.VolumeAt(v.Want.Name) != v.Name {
 			all = append(all, Stored{incus.StorageVolume{Name: v.Name}, s.place(v)})
 		}
@@ -52,7 +52,7 @@ func (s *Set) DataNode(ctx context.Context) (string, error) {
 	}
 
 	found := ""
-	for _, v := range s.Own() {
+	for _, v := range s.Unshared() {
 		for _, at := range data[v.Want.Name] {
 			switch {
 			case at.Pool != v.Pool || at.Node == "": // in another pool, or reachable from all nodes

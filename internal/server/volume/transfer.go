@@ -28,13 +28,13 @@ func (s *Store) TransferTo(ctx context.Context, stack, node string, volumes []St
 	}
 
 	// Every Incus version that can run stacks also supports copying ahead.
-	store := &Store{Env: s.Env, Project: s.Project, Cluster: true, CopiesAhead: true, Pools: pools}
+	store := &Store{Env: s.Env, Project: s.Project, Cluster: true, CanCopyAhead: true, Pools: pools}
 	set := store.Of(Replica{Node: node})
 	for _, v := range volumes {
 		to := inventory.Location{Pool: v.Pool, Node: node}
 		// On btrfs, the copy is replaced with a clone. That clone is named like a partial volume, so that it is cleaned up after an interruption.
 		// inPlace makes the copy use its final name from the start.
-		clone := Partial{Owner: stack, Final: v.Name}.Name()
+		clone := Partial{Owner: stack, FinalName: v.Name}.Name()
 		set.copies = append(set.copies, &dataCopy{Volume: Volume{Name: v.Name, Pool: v.Pool}, from: v.Location, to: to, inPlace: true, clone: clone})
 	}
 	return &Transfer{set}, nil

@@ -27,7 +27,7 @@ func (s *Store) restoresOnlyLatest(ctx context.Context, pool string) (bool, erro
 // CheckExisting warns about each volume configured with `existing` whose rollback could be blocked by a later snapshot.
 func (s *Set) CheckExisting() []inventory.Problem {
 	var all []inventory.Problem
-	for _, v := range s.Own() {
+	for _, v := range s.Unshared() {
 		if pool := fleet.Find(s.store.Pools, v.Pool); v.Want.Existing != "" && pool.RestoresOnlyLatest() {
 			all = append(all, inventory.Problem{WarningTitle: "Later snapshots block a rollback", Err: fmt.Errorf("pool %q (%s) restores only the latest snapshot, "+
 				"and the provider never replaces the existing volume %q. If a schedule or another tool takes a snapshot during a failed update, "+
@@ -50,9 +50,9 @@ func spareSettings(volume string, config map[string]string) incus.StorageVolumeP
 	return incus.StorageVolumePut{Description: "volume " + volume + " before a rollback", Config: config}
 }
 
-// Blocks reports whether taking a new snapshot of a volume would prevent the restore of an earlier one. That is the case if the pool restores only
+// SnapshotBlocks reports whether taking a new snapshot of a volume would prevent the restore of an earlier one. That is the case if the pool restores only
 // the latest snapshot, and the volume can't be replaced with a clone. isManaged says whether the provider manages the volume.
-func (s *Store) Blocks(ctx context.Context, place inventory.Location, volume string, isManaged bool) (bool, error) {
+func (s *Store) SnapshotBlocks(ctx context.Context, place inventory.Location, volume string, isManaged bool) (bool, error) {
 	if blocks, err := s.restoresOnlyLatest(ctx, place.Pool); err != nil || !blocks {
 		return false, err
 	}

@@ -72,14 +72,14 @@ func (s Stack) ImportAll(ctx context.Context, e *rollout.Engine) (warnings app.W
 		}
 		// Volume.Common describes a volume of the stack. Without a pool of its own, it goes into the pool of the root disk.
 		p := e.Volumes(nil).PartialOf(imp.Volume, inventory.Location{Pool: cmp.Or(imp.Volume.Common.Pool, host.Root()["pool"]), Node: host.Node})
-		p.Config[app.KeyImported] = s.originOf(e, p.Final)
+		p.Config[app.KeyImported] = s.originOf(e, p.FinalName)
 		if imp.Stopped {
 			p.Config[app.KeyImporting] = "true"
 		}
-		partials[p.Final] = p
+		partials[p.FinalName] = p
 	}
 
-	volumes := slices.SortedFunc(maps.Values(partials), func(a, b volume.Partial) int { return cmp.Compare(a.Final, b.Final) })
+	volumes := slices.SortedFunc(maps.Values(partials), func(a, b volume.Partial) int { return cmp.Compare(a.FinalName, b.FinalName) })
 	err = e.Volumes(nil).FillAll(ctx, volumes, func() error {
 		for _, imp := range s.Imports {
 			if imp.Stopped {

@@ -43,7 +43,7 @@ var noNextRun time.Time
 
 // ownsVolume reports whether a volume belongs to the owner itself, rather than to an upstream App. Scope applies only to the owner's own volumes.
 func (w workload) ownsVolume(v volume.Identity) bool {
-	return len(w.apps) == 0 || v.Holder() == w.owner
+	return len(w.apps) == 0 || v.Owner() == w.owner
 }
 
 // workloadsOf returns the workloads that the agent self has to back up, keyed by owner. It finds them by the backup tag of each instance, a

@@ -188,7 +188,7 @@ func (j *backupJob) cloneMoment(ctx context.Context, m restore.Moment) (time.Dur
 	// Mark the clones as completely copied. Otherwise, deleting them would wait for all copy operations in the project.
 	for _, clone := range j.clones {
 		if err == nil {
-			err = j.restoreStore.Volumes.Copied(ctx, clone)
+			err = j.restoreStore.Volumes.MarkCopied(ctx, clone)
 		}
 	}
 	return pause, err
