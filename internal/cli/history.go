@@ -205,8 +205,8 @@ func (p *workloadHistory) addBackups(snapshots []backup.Snapshot) {
 		switch {
 		case !s.Complete:
 			e.Caution = "is " + s.Outcome()
-		case s.Fuller != "": // the ID of an earlier backup that has much more data
-			e.Caution = "has much less data than " + app.BackupPoint(s.Fuller)
+		case s.LastBeforeLoss != "": // the ID of an earlier backup that has much more data
+			e.Caution = "has much less data than " + app.BackupPoint(s.LastBeforeLoss)
 		}
 		p.entries = append(p.entries, e)
 	}

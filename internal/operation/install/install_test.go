@@ -33,10 +33,10 @@ func TestStateOfAnAgent(t *testing.T) {
 		{"a candidate is from an interrupted update", func(s *placement) { s.existingAgents[0].Config[app.KeyPhase] = string(app.Candidate) }, Outdated},
 		{"an agent that the server doesn't trust is replaced", func(s *placement) { s.existingAgents[0].Settings.Certificate = "removed" }, Outdated},
 		{"an agent is replaced if the server has another address", func(s *placement) { s.settings.Address = "127.0.0.1:9443" }, Outdated},
-		{"an agent of another build is replaced", func(s *placement) { s.existingAgents[0].Settings.Program = "other" }, Outdated},
+		{"an agent of another build is replaced", func(s *placement) { s.existingAgents[0].Settings.ProgramDigest = "other" }, Outdated},
 		{"an agent stays if the provider has no build for its node", func(s *placement) {
 			s.architecture = "s390x"
-			s.existingAgents[0].Settings.Program = "other"
+			s.existingAgents[0].Settings.ProgramDigest = "other"
 		}, Running},
 		{"another format alone replaces no agent", func(s *placement) { s.settings.Format++ }, Running},
 	} {
@@ -45,7 +45,7 @@ func TestStateOfAnAgent(t *testing.T) {
 		agent.Status = incus.StatusRunning
 		agent.Config = map[string]string{app.KeyPhase: string(app.Active)}
 		agent.Settings.Certificate = "trusted"
-		agent.Settings.Program = program.Digest
+		agent.Settings.ProgramDigest = program.Digest
 		s := placement{settings: wanted, architecture: architecture, existingAgents: backup.Agents{agent}}
 		c.change(&s)
 		if got := s.state([]string{"trusted"}); got != c.want {

@@ -87,9 +87,9 @@ func (p placement) state(trusted []string) string {
 	// The agent's settings are compared with the desired ones below. Copy those that must not count as a difference. The digest of the agent's program
 	// counts only if this provider has a build for the node's architecture, because otherwise it could not replace the agent.
 	p.settings.Certificate, p.settings.Format = a.Settings.Certificate, a.Settings.Format
-	p.settings.Program = a.Settings.Program
+	p.settings.ProgramDigest = a.Settings.ProgramDigest
 	if program, err := binary.For(p.architecture); err == nil {
-		p.settings.Program = program.Digest
+		p.settings.ProgramDigest = program.Digest
 	}
 
 	wasInterrupted := len(p.existingAgents) > 1 || a.Config[app.KeyPhase] != string(app.Active)

@@ -56,7 +56,7 @@ func (p placement) activeAgents() backup.Agents {
 // in the instance, and settingsKey is the instance config key that stores the agent's settings.
 func (p placement) request(a renderer.App, programPath, settingsKey string, secrets backup.Secrets) (plan.Request, error) {
 	program, err := binary.For(p.architecture) // the error is returned at the end
-	secrets.Settings.Program = program.Digest
+	secrets.Settings.ProgramDigest = program.Digest
 
 	a.Name = p.settings.Instance
 	a.Type = generic.Stateless{}.Type().Name

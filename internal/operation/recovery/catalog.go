@@ -85,7 +85,7 @@ func (c catalog) latest(localOrigin string) (backup.Snapshot, error) {
 	newest := c[0]
 	origins := c.byOrigin() // backups without tags may come from any server, so they count as a separate origin
 	reason := fmt.Sprintf("several servers or projects have backed up %q, for example after a trial of the recovery. ", newest.Owner)
-	beforeLoss, lost := newest.FullerIn(c) // the last backup before a loss of most of the data, if newest records such a loss
+	beforeLoss, lost := newest.FindBeforeLoss(c) // the last backup before a loss of most of the data, if newest records such a loss
 	switch {
 	case lost:
 		reason = fmt.Sprintf("the newest backup of %q has lost most of its data. The last one before that is:\n\n- %s: %s, %s\n\n",

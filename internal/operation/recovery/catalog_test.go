@@ -72,7 +72,7 @@ func TestLatestIsNeverAGuess(t *testing.T) {
 func TestWhichBackupIsChosen(t *testing.T) {
 	t.Parallel()
 	shrunk := history(t, "shop", "a1 a2")
-	shrunk[0].Fuller = "a1"
+	shrunk[0].LastBeforeLoss = "a1"
 	for _, c := range []struct {
 		name     string
 		backups  catalog

@@ -71,7 +71,7 @@ func (j *Job) checkAgentsSupportClusters(ctx context.Context) error {
 			return err
 		}
 		for _, a := range agents {
-			if a.Running() && !a.Settings.Clusters {
+			if a.Running() && !a.Settings.SupportsClusters {
 				return validationError("%s is from an earlier provider, and can't back up a cluster. First apply the homelabops_backup %q", a.Name, name)
 			}
 		}

@@ -22,7 +22,7 @@ type folderState struct {
 }
 
 // isLost reports whether all or most of the folder's data is missing.
-func (f folderState) isLost() bool { return f.isVacant || f.IsMost() }
+func (f folderState) isLost() bool { return f.isVacant || f.IsMostlyMissing() }
 
 // actionFor decides what to do with a folder, given the backup from which it would be restored. withVolumes is set if the group's volumes are restored
 // from the same backup.

@@ -68,7 +68,7 @@ func TestLatestAsksAfterALoss(t *testing.T) {
 	t.Parallel()
 	for backups, here := range map[string]string{"a1 a2 a3": "n", "a1 b2 b40": "b", "a1 b2 b3": "n"} {
 		c := history(t, "shop", backups)
-		c[0].Fuller = "a1"
+		c[0].LastBeforeLoss = "a1"
 		c[0].Size = 746
 		_, err := c.choose(Latest, here, "shop")
 		expect(t, backups, "", err, "has lost most of its data")

@@ -35,7 +35,7 @@ const (
 
 // DrillState returns the state of an owner's drills, or "" if drills are turned off.
 func (p Policy) DrillState(agents backup.Agents, project inventory.Project, owner string, now time.Time) string {
-	lastBackup := agents.Statuses()[owner].Good
+	lastBackup := agents.Statuses()[owner].LastSuccess
 	isNewerThanBackup := func(raw incus.Instance) bool { return raw.CreatedAt.After(lastBackup) }
 	switch {
 	case p.DrillEvery == 0:

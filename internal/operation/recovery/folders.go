@@ -210,7 +210,7 @@ func (j *Job) withFolder(ctx context.Context, source string, do func(backup.Agen
 
 func (j *Job) isVacant(ctx context.Context, source string) (vacant bool, err error) {
 	err = j.withFolder(ctx, source, func(agent backup.Agent, t backup.Transfer) (err error) {
-		vacant, err = agent.Vacant(ctx, t)
+		vacant, err = agent.IsTargetVacant(ctx, t)
 		return err
 	})
 	if errors.Is(err, backup.ErrNoFolder) {

@@ -132,7 +132,7 @@ func readBackups(ctx context.Context, c *connection.Connection, config tfsdk.Con
 	for owner, s := range agents.Statuses() {
 		if isWanted(owner) {
 			m.Status[owner] = statusModel{
-				LastRun: timeValue(s.Began), LastSuccess: timeValue(s.Good), LastDrill: timeValue(agents.LastDrill(owner)),
+				LastRun: timeValue(s.Began), LastSuccess: timeValue(s.LastSuccess), LastDrill: timeValue(agents.LastDrill(owner)),
 				Error: outcome.Text(s.Error), Pause: s.Pause.Round(time.Millisecond).String(),
 			}
 		}
@@ -146,7 +146,7 @@ func readBackups(ctx context.Context, c *connection.Connection, config tfsdk.Con
 	for _, item := range items {
 		element := dataItemModel{
 			Name: item.Owner, Kind: item.Kind, Source: item.Source,
-			LastSuccess: timeValue(item.Good), Reason: outcome.Text(item.Reason), Excluded: append([]string{}, item.Excluded...),
+			LastSuccess: timeValue(item.LastSuccess), Reason: outcome.Text(item.Reason), Excluded: append([]string{}, item.Excluded...),
 		}
 		if isWanted(item.Owner) {
 			m.Data = append(m.Data, element)

@@ -106,7 +106,7 @@ func (a Agent) Mount(ctx context.Context, folder string, volumes map[string]volu
 // Purpose returns the word that identifies this agent in the names of its temporary snapshots. It includes the name of the backup, because several
 // agents can back up the same owner.
 func (a Agent) Purpose() string {
-	if a.Settings.Program == "" { // the old release b3915cf7 recorded no program, and used a fixed word
+	if a.Settings.ProgramDigest == "" { // the old release b3915cf7 recorded no program, and used a fixed word
 		return "backup"
 	}
 	return "backup-" + a.Settings.Name

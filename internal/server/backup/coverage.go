@@ -30,7 +30,7 @@ const (
 // Item is an entry of the coverage report: a volume, server folder or network share that a stack, an App or an instance mounts.
 type Item struct {
 	Owner, Kind, Source string
-	Good                time.Time // start of the latest successful backup that contains the item; zero if there is none
+	LastSuccess         time.Time // start of the latest successful backup that contains the item; zero if there is none
 	Reason              string    // why no backup contains the item
 	Excluded            []string  // patterns of the files that the backup skips
 }
@@ -203,10 +203,10 @@ func notIncludedReason(config app.BackupTag) string {
 // backed up. key is its name in the status's list of saved folders and volumes.
 func (item *Item) applyStatus(s Status, key string) {
 	// An agent of the old release b3915cf7 records no such list, but it backs up all volumes.
-	savedByOldAgent := s.Saved == nil && item.Kind == VolumeKind
+	savedByOldAgent := s.SavedItems == nil && item.Kind == VolumeKind
 	switch {
-	case !s.Good.IsZero() && (savedByOldAgent || slices.Contains(s.Saved, key)):
-		item.Good = s.Good
+	case !s.LastSuccess.IsZero() && (savedByOldAgent || slices.Contains(s.SavedItems, key)):
+		item.LastSuccess = s.LastSuccess
 	case s.Error != "":
 		item.Reason = "the backup has failed: " + s.Error
 	default:

@@ -136,8 +136,8 @@ func (t Transfer) toJSON() string {
 	return string(text)
 }
 
-// Vacant reports whether the target contains no files, or contains the download of an unfinished transfer.
-func (a Agent) Vacant(ctx context.Context, t Transfer) (vacant bool, err error) {
+// IsTargetVacant reports whether the target contains no files, or contains the download of an unfinished transfer.
+func (a Agent) IsTargetVacant(ctx context.Context, t Transfer) (vacant bool, err error) {
 	err = Agents{a}.queryAny(ctx, &vacant, "vacant", t.toJSON())
 	return vacant, err
 }

@@ -13,8 +13,8 @@ type Gap struct {
 	Examples  []string `json:"examples,omitempty"` // the first few differing paths
 }
 
-// IsMost reports whether more than half of the data is missing, measured in bytes, or in files if all files are empty.
-func (g Gap) IsMost() bool {
+// IsMostlyMissing reports whether more than half of the data is missing, measured in bytes, or in files if all files are empty.
+func (g Gap) IsMostlyMissing() bool {
 	if g.Bytes == 0 {
 		return 2*g.Missing > g.Files
 	}

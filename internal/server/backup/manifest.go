@@ -173,14 +173,14 @@ type Snapshot struct {
 	Complete   bool `json:"complete"`
 	Unverified bool `json:"unverified,omitempty"`
 
-	// Fuller is set if most of the owner's data has disappeared and the user has not accepted the loss. It is the ID of the last backup before the
+	// LastBeforeLoss is set if most of the owner's data has disappeared and the user has not accepted the loss. It is the ID of the last backup before the
 	// loss.
-	Fuller string `json:"fuller,omitempty"`
+	LastBeforeLoss string `json:"fuller,omitempty"`
 }
 
-// FullerIn finds in all the last backup from before the loss of most of the owner's data. It reports false if s records no such loss.
-func (s Snapshot) FullerIn(all []Snapshot) (fuller Snapshot, found bool) {
-	if at := slices.IndexFunc(all, func(other Snapshot) bool { return other.ID == s.Fuller }); at >= 0 && s.Fuller != "" {
+// FindBeforeLoss finds in all the last backup from before the loss of most of the owner's data. It reports false if s records no such loss.
+func (s Snapshot) FindBeforeLoss(all []Snapshot) (fuller Snapshot, found bool) {
+	if at := slices.IndexFunc(all, func(other Snapshot) bool { return other.ID == s.LastBeforeLoss }); at >= 0 && s.LastBeforeLoss != "" {
 		return all[at], true
 	}
 	return Snapshot{}, false

@@ -26,28 +26,28 @@ const WholeRun = "_run"
 
 // Status is the result of the latest backup of an owner. Tasks and drills use some of its fields too. Its JSON names are stored, and must not change.
 type Status struct {
-	Repository string        `json:"repository"`     // the status is ignored if the agent now uses another repository
-	Apps       []string      `json:"apps,omitempty"` // the Apps that are backed up; empty means all Apps of the stack
-	Began      time.Time     `json:"began,omitzero"`
-	Running    bool          `json:"running,omitempty"`
-	Error      string        `json:"error,omitempty"`
-	Good       time.Time     `json:"good,omitzero"`    // start of the latest successful backup
-	Pause      time.Duration `json:"pause,omitempty"`  // how long the instances were frozen
-	Failed     []string      `json:"failed,omitempty"` // IDs of the snapshots that restic saved during failed backups
+	Repository  string        `json:"repository"`     // the status is ignored if the agent now uses another repository
+	Apps        []string      `json:"apps,omitempty"` // the Apps that are backed up; empty means all Apps of the stack
+	Began       time.Time     `json:"began,omitzero"`
+	Running     bool          `json:"running,omitempty"`
+	Error       string        `json:"error,omitempty"`
+	LastSuccess time.Time     `json:"good,omitzero"`    // start of the latest successful backup
+	Pause       time.Duration `json:"pause,omitempty"`  // how long the instances were frozen
+	Failed      []string      `json:"failed,omitempty"` // IDs of the snapshots that restic saved during failed backups
 
-	// Saved lists the folders and the volumes (by VolumeKey) in the latest successful backup. It is nil if they are unknown.
-	Saved []string `json:"saved,omitzero"`
+	// SavedItems lists the folders and the volumes (by VolumeKey) in the latest successful backup. It is nil if they are unknown.
+	SavedItems []string `json:"saved,omitzero"`
 	// Folders holds, for each folder, the file systems that contained files in that backup.
 	Folders map[string]Mounts `json:"folders,omitempty"`
-	// Read is when a backup last reread all files, instead of relying on their size and modification time to detect changes.
-	Read time.Time `json:"read,omitzero"`
+	// LastFullRead is when a backup last reread all files, instead of relying on their size and modification time to detect changes.
+	LastFullRead time.Time `json:"read,omitzero"`
 	// Checks is the number of checks that have passed. Only the task Checking uses it.
 	Checks int `json:"checks,omitempty"`
 	// Options holds the options of the latest `restic check`. Only the task Checking uses it.
 	Options []string `json:"options,omitempty"`
 
-	Unmarked []string `json:"unmarked,omitempty"` // the IDs in Failed that may not be tagged as failed in the repository yet
-	Loss     string   `json:"loss,omitempty"`     // a message if the latest successful backup shows that most of the data has disappeared
+	UntaggedIDs []string `json:"unmarked,omitempty"` // the IDs in Failed that may not be tagged as failed in the repository yet
+	Loss        string   `json:"loss,omitempty"`     // a message if the latest successful backup shows that most of the data has disappeared
 }
 
 // Mounts describes the file systems in a folder. The keys are their paths below the folder, with "/" for the folder itself, and the values say what
@@ -119,7 +119,7 @@ func (a Agent) SetStatus(ctx context.Context, owner string, s Status) error {
 
 // RecordDrill records the result of an owner's restore drill.
 func (a Agent) RecordDrill(ctx context.Context, owner string, at time.Time, passed bool) error {
-	s := Status{Good: at.UTC()}
+	s := Status{LastSuccess: at.UTC()}
 	if !passed {
 		s = Status{Began: at.UTC(), Error: "failed"} // the real error may contain a secret
 	}
@@ -153,7 +153,7 @@ func (all Agents) Statuses() map[string]Status {
 // LastDrill returns the time of the owner's latest successful drill, or the zero time if there is none.
 func (all Agents) LastDrill(owner string) (last time.Time) {
 	for _, a := range all {
-		if at := a.readStatuses(drillPrefix)[owner].Good; at.After(last) {
+		if at := a.readStatuses(drillPrefix)[owner].LastSuccess; at.After(last) {
 			last = at
 		}
 	}
@@ -204,7 +204,7 @@ func (all Agents) failureWarnings(owner string, now time.Time) app.Warnings {
 	}
 
 	a, err := all.On(node) // if no agent runs there, err becomes the warning
-	since := status.Good
+	since := status.LastSuccess
 	// Without a successful backup, count from the agent's creation or its latest run, whichever is later. A run that had seen the owner would have
 	// left a status, so an owner without a status is newer than that run.
 	if since.IsZero() {
@@ -215,7 +215,7 @@ func (all Agents) failureWarnings(owner string, now time.Time) app.Warnings {
 	}
 
 	warning := app.Warning{Title: OverdueTitle, Brief: "is overdue"}
-	switch last := "Last good backup: " + When(status.Good) + "."; {
+	switch last := "Last good backup: " + When(status.LastSuccess) + "."; {
 	case err != nil:
 		warning.Text = fmt.Sprintf("%s. %s", err, last)
 	case status.Error != "":

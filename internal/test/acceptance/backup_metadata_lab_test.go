@@ -65,7 +65,7 @@ func TestOfficialBackupGivesBackWhatItHasSaved(t *testing.T) {
 	planned, err := run.w.Plan(t.Context())
 	says(t, run.expect(0, planned, err), "Backup has lost most of its data")
 	s.backUp("-accept-loss")
-	if all := s.backups("album"); all[0].Fuller != "" || all[1].Fuller != all[2].ID {
+	if all := s.backups("album"); all[0].LastBeforeLoss != "" || all[1].LastBeforeLoss != all[2].ID {
 		t.Errorf("the backups are %+v", all)
 	}
 }

@@ -17,7 +17,7 @@ func (p *Process) checkIfDue(ctx context.Context, self backup.Agent) error {
 	config, last := p.Settings.Check, self.Task(backup.Checking)
 
 	// Allow 5% of slack. Runs vary in length, and a check that is a few minutes short of being due must not slip to the next day's run.
-	age := p.Clock.Now().Sub(last.Good)
+	age := p.Clock.Now().Sub(last.LastSuccess)
 	isRecent := age >= 0 && age < config.Every-config.Every/20
 	isDisabled := config.Every == 0
 	if isDisabled || (isRecent && last.Error == "") {
@@ -68,7 +68,7 @@ func (p *Process) checkRepository(ctx context.Context, self backup.Agent, option
 
 	s.Error = p.Masked(err)
 	if err == nil {
-		s.Good = s.Began
+		s.LastSuccess = s.Began
 		s.Checks++
 	}
 	return self.SetTask(ctx, backup.Checking, s)

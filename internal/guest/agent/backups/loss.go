@@ -31,7 +31,7 @@ func nextBaseline(all []backup.Snapshot, owner, origin string, now time.Time) st
 	last := slices.Concat(own, earlier)[0]
 
 	// A backup that has lost data can't be a baseline, so go back to the last backup before the loss.
-	if beforeLoss, lost := last.FullerIn(all); lost {
+	if beforeLoss, lost := last.FindBeforeLoss(all); lost {
 		last = beforeLoss
 	}
 	return unixSeconds(last)

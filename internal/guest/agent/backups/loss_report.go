@@ -37,7 +37,7 @@ func (u *uploadJob) recordLoss(ctx context.Context, savedID string) {
 	}
 
 	u.status.Loss = ""
-	beforeLoss, lost := all[at].FullerIn(all)
+	beforeLoss, lost := all[at].FindBeforeLoss(all)
 	if !lost {
 		return
 	}

@@ -33,7 +33,7 @@ func nightsWith(words string) (all []backup.Snapshot) {
 		if !special {
 			after = nextBaseline(all, s.Owner, origin, s.Time)
 		}
-		s.Fuller = backupBeforeLoss(s, after, all)
+		s.LastBeforeLoss = backupBeforeLoss(s, after, all)
 		all = slices.Insert(all, 0, s)
 	}
 	return all
@@ -56,7 +56,7 @@ func TestLossShowsUntilItIsRepairedOrAccepted(t *testing.T) {
 		{"backups without the tag", "100u 1u", "1"},
 		{"a loss before the first backup with the tag", "100u 1u 1", "1"},
 	} {
-		if got := nightsWith(c.nights)[0].Fuller; got != c.fuller {
+		if got := nightsWith(c.nights)[0].LastBeforeLoss; got != c.fuller {
 			t.Errorf("%s: the fuller backup is %q, want %q", c.name, got, c.fuller)
 		}
 	}

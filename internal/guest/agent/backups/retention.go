@@ -40,7 +40,7 @@ func (r retention) expiredIDs(all []backup.Snapshot, now time.Time) (ids []strin
 
 	// If the newest backup has lost most of its data, also keep the last backup from before the loss.
 	if len(counted) > 0 {
-		if beforeLoss, lost := counted[0].FullerIn(all); lost {
+		if beforeLoss, lost := counted[0].FindBeforeLoss(all); lost {
 			kept = append(kept, beforeLoss.Time)
 		}
 	}

@@ -274,7 +274,7 @@ func (p *Process) recordEnd(ctx context.Context, self backup.Agent, owner string
 	s.Running = false
 	s.Error = p.Masked(outcome)
 	if outcome == nil {
-		s.Good = s.Began
+		s.LastSuccess = s.Began
 	}
 	return self.SetStatus(context.WithoutCancel(ctx), owner, s)
 }

@@ -86,7 +86,7 @@ func (s *scheduler) runDueStep(ctx context.Context) error {
 	if readErr != nil {
 		return errors.Join(err, readErr)
 	}
-	return errors.Join(err, self.SetTask(ctx, backup.Scheduling, backup.Status{Good: s.now().UTC()}))
+	return errors.Join(err, self.SetTask(ctx, backup.Scheduling, backup.Status{LastSuccess: s.now().UTC()}))
 }
 
 // scheduleProbe schedules the next probe of the repository, with exponential backoff.
@@ -103,7 +103,7 @@ func (s *scheduler) resume(ctx context.Context) error {
 	}
 
 	// The status of the task backup.Scheduling stores the time up to which all scheduled runs have been handled.
-	handledUntil := self.Task(backup.Scheduling).Good
+	handledUntil := self.Task(backup.Scheduling).LastSuccess
 	stored := handledUntil
 	if handledUntil.IsZero() { // fall back on the start of the last run
 		handledUntil = self.Statuses()[backup.WholeRun].Began
@@ -112,7 +112,7 @@ func (s *scheduler) resume(ctx context.Context) error {
 		handledUntil = s.now().UTC()
 	}
 	if !handledUntil.Equal(stored) {
-		if err := self.SetTask(ctx, backup.Scheduling, backup.Status{Good: handledUntil}); err != nil {
+		if err := self.SetTask(ctx, backup.Scheduling, backup.Status{LastSuccess: handledUntil}); err != nil {
 			return err
 		}
 	}

@@ -88,7 +88,7 @@ func parseSnapshots(text []byte) (all []backup.Snapshot, err error) {
 	// Link each backup that has lost most of its data to the last backup before the loss.
 	for n, s := range all {
 		if s.Complete {
-			all[n].Fuller = backupBeforeLoss(s, after[n], all)
+			all[n].LastBeforeLoss = backupBeforeLoss(s, after[n], all)
 		}
 	}
 	return all, nil

@@ -108,7 +108,7 @@ func (s *standby) checkCluster(ctx context.Context, owner string) (done bool, er
 	}
 
 	latest := agents.Statuses()[owner]
-	if isBackedUp := !latest.Good.Before(s.scheduledFor) && !latest.Running; isBackedUp {
+	if isBackedUp := !latest.LastSuccess.Before(s.scheduledFor) && !latest.Running; isBackedUp {
 		// Keep a copy of the status, because the other agent's copy would be lost with its node.
 		return true, self.SetStatus(ctx, owner, latest)
 	}

@@ -46,7 +46,7 @@ func (p *Process) upload(ctx context.Context, w workload, m backup.Manifest, sta
 
 	u := &uploadJob{Process: p, workload: w, folder: path.Join(backup.SourceFolder, w.owner), manifest: m, status: *status}
 	u.manifest.Exclude, u.manifest.ExcludeCaches = w.Exclude, w.ExcludeCaches
-	u.status.Saved = []string{}
+	u.status.SavedItems = []string{}
 	u.status.Folders = map[string]backup.Mounts{}
 
 	if err := u.addVolumes(ctx); err != nil {
@@ -66,7 +66,7 @@ func (p *Process) upload(ctx context.Context, w workload, m backup.Manifest, sta
 	case savedID != "": // restic has failed, but has saved an incomplete snapshot
 		status.RecordFailure(savedID)
 		if !u.fileCountIsExact() { // without a file count, only a tag can show that the snapshot is incomplete
-			status.Unmarked = append(status.Unmarked, savedID)
+			status.UntaggedIDs = append(status.UntaggedIDs, savedID)
 			p.tagFailedSnapshots(context.WithoutCancel(ctx), status)
 		}
 	}
@@ -76,7 +76,7 @@ func (p *Process) upload(ctx context.Context, w workload, m backup.Manifest, sta
 // tagFailedSnapshots adds failedTag to the snapshots in status.Unmarked, and removes them from that list. Snapshots that can't be tagged now stay in the
 // list, and are retried before the next upload.
 func (p *Process) tagFailedSnapshots(ctx context.Context, status *backup.Status) {
-	if len(status.Unmarked) == 0 {
+	if len(status.UntaggedIDs) == 0 {
 		return
 	}
 	all, err := p.listBackups(ctx)
@@ -84,7 +84,7 @@ func (p *Process) tagFailedSnapshots(ctx context.Context, status *backup.Status)
 		return
 	}
 
-	status.Unmarked = slices.DeleteFunc(slices.Clone(status.Unmarked), func(id string) bool {
+	status.UntaggedIDs = slices.DeleteFunc(slices.Clone(status.UntaggedIDs), func(id string) bool {
 		if !slices.ContainsFunc(all, func(s backup.Snapshot) bool { return s.ID == id && s.Complete }) {
 			return true // the snapshot is gone, or already counts as incomplete
 		}
@@ -110,7 +110,7 @@ func (u *uploadJob) addVolumes(ctx context.Context) error {
 		u.manifest.Volumes[n].Bytes = usage.Bytes
 		// If even the oldest ctime is from this backup, the clone is a real copy (in a dir pool), or Incus has changed the owner IDs of its files.
 		u.hasNewInodes = u.hasNewInodes || (usage.Files > 0 && usage.Changed.After(u.status.Began))
-		u.status.Saved = append(u.status.Saved, backup.VolumeKey(v.Identity))
+		u.status.SavedItems = append(u.status.SavedItems, backup.VolumeKey(v.Identity))
 		if u.ownsVolume(v.Identity) {
 			u.exclude(mountPath, u.ExcludedIn(v.Config[app.KeyVolume]))
 		}
@@ -175,7 +175,7 @@ func (u *uploadJob) addFolder(ctx context.Context, source string, previous backu
 		folder.Volumes = u.sharedVolumeKeys()
 	}
 	u.manifest.Folders = append(u.manifest.Folders, folder)
-	u.status.Saved = append(u.status.Saved, source)
+	u.status.SavedItems = append(u.status.SavedItems, source)
 	u.status.Folders[source] = current
 	return nil
 }
@@ -244,11 +244,11 @@ func (u *uploadJob) runRestic(ctx context.Context) (savedID string, err error) {
 	}
 	switch {
 	case !u.hasNewInodes: // restic's normal change detection works
-	case u.status.Began.Sub(u.status.Read).Abs() < fullReadInterval:
+	case u.status.Began.Sub(u.status.LastFullRead).Abs() < fullReadInterval:
 		arguments = append(arguments, "--ignore-inode")
 	default: // it is time to reread all files
 		arguments = append(arguments, "--force")
-		u.status.Read = u.status.Began
+		u.status.LastFullRead = u.status.Began
 	}
 
 	files := unknownCount

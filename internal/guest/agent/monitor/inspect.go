@@ -216,7 +216,7 @@ func (p project) ownerRow(owner string) Row {
 		return Row{Name: owner}
 	}
 	agents, _ := backup.AgentsIn(p.Project, nil, names[0]) // an agent of a later release counts as missing
-	return Row{Name: owner, BackedUp: true, LastBackup: agents.Statuses()[owner].Good}
+	return Row{Name: owner, BackedUp: true, LastBackup: agents.Statuses()[owner].LastSuccess}
 }
 
 // withInstance returns a copy of r with the fields that describe the instance i.

@@ -267,7 +267,7 @@ func (m *Monitor) checkBackups(p project, result pollResult) {
 				continue
 			}
 			text := fmt.Sprintf("backup %s of %s %s. Last good backup: %s. `terraform plan` tells more",
-				name, owner, warnings[0].Brief, backup.When(agents.Statuses()[owner].Good))
+				name, owner, warnings[0].Brief, backup.When(agents.Statuses()[owner].LastSuccess))
 			result.alerts[fmt.Sprintf("backup %s of %s", name, owner)] = Alert{Kind: kindBackup, Text: text, Scopes: scopes, grace: backupGrace}
 		}
 	}

@@ -145,7 +145,7 @@ func TestANewProviderReplacesItsAgentAndNothingElse(t *testing.T) {
 				s.Must(s.Incus.Edit(TheAgent, func(i *incus.Instance) {
 					var settings backup.Settings
 					s.Must(json.Unmarshal([]byte(i.Config[app.KeyAgent]), &settings))
-					settings.Program = program
+					settings.ProgramDigest = program
 					text, err := json.Marshal(settings)
 					s.Must(err)
 					i.Config[app.KeyAgent] = string(text)
