@@ -78,7 +78,7 @@ func observeAll(ctx context.Context, e *rollout.Engine, names []string) (all []i
 // own history. For a stack it only reports warnings: a stack has chosen its builds earlier, because they determine its volumes.
 func chooseBuildForData(ctx context.Context, o *operation) error {
 	if o.Stack != nil {
-		o.Warnings.Add(o.Stack.Held...) // about images that keep their build although their tag has a newer one
+		o.Warnings.Add(o.Stack.HeldWarnings...) // about images that keep their build although their tag has a newer one
 		return nil
 	}
 	const awaitsBackup = false // the backup, if any, is restored by now

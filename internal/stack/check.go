@@ -63,7 +63,7 @@ func check(ctx context.Context, e *rollout.Engine, files fileReader, serverFacts
 // ignored by Git, so another clone of the configuration may lack it.
 func (f facts) checkEnv() error {
 	env := f.builder.Project.Env
-	if !env.Missing || !f.change.GetsInstances() {
+	if !env.Missing || !f.change.GetsNewInstances() {
 		return nil
 	}
 
@@ -71,7 +71,7 @@ func (f facts) checkEnv() error {
 		if s.record == nil {
 			continue
 		}
-		fromEnvFile := slices.Clone(s.record.Env) // as of the last apply, which stored this record on the service's instances
+		fromEnvFile := slices.Clone(s.record.EnvFileVars) // as of the last apply, which stored this record on the service's instances
 		nowUnset := slices.DeleteFunc(fromEnvFile, func(name string) bool { return !slices.Contains(env.Unset, name) })
 		if len(nowUnset) > 0 {
 			return fmt.Errorf("%w: %s is missing here, but the running stack has %s from it. Copy the file here, also to apply a saved plan. "+

@@ -177,17 +177,17 @@ func (all Services) WrittenFolders(ctx context.Context, server *incus.Client) (w
 			continue
 		}
 
-		i := s.Seen.First()
+		i := s.Observed.First()
 		for _, device := range slices.Sorted(maps.Keys(i.Mounts)) {
 			m := i.Mounts[device]
-			if s.Adopted[m.Volume] == "" || seen[m.Volume] {
+			if s.AdoptedFolders[m.Volume] == "" || seen[m.Volume] {
 				continue
 			}
 			seen[m.Volume] = true
 			if file := findModifiedFile(ctx, server.UseTarget(cmp.Or(s.Nodes()...)), i, m); file != "" {
 				warnings = append(warnings, app.Warningf("Adopted folder was changed", "%s was changed after volume %s has taken its "+
 					"place, and no service gets that change. Stop what writes there, such as Docker, and copy what you need into the service. "+
-					"To end this warning, run `incus storage volume unset %s %[2]s %[4]s`.", s.Adopted[m.Volume]+file, m.Volume, m.Pool, app.KeyLastWrite))
+					"To end this warning, run `incus storage volume unset %s %[2]s %[4]s`.", s.AdoptedFolders[m.Volume]+file, m.Volume, m.Pool, app.KeyLastWrite))
 			}
 		}
 	}

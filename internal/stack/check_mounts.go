@@ -100,7 +100,7 @@ func (c mountChecker) importOf(m remount) dataloss.Import {
 		return dataloss.NoImport
 	}
 
-	source := c.facts.storageOf(m.to.volume).From
+	source := c.facts.storageOf(m.to.volume).ImportFrom
 	copiesOldFolder := m.from.isServerFolder() && app.PathsOverlap(source, m.from.folder)
 	// The import copies source to the root of the volume, so the new mount shows the files of source/m.to.folder.
 	if copiesOldFolder && path.Join(source, m.to.folder) != m.from.folder {

@@ -89,7 +89,7 @@ func checkerWithVolumes(t *testing.T) mountChecker {
 	w.facts.composeKeys = map[string]string{"shop-imported": "imported"}
 	w.facts.builder.Input.Name = "shop"
 	w.facts.builder.Project = &compose.Project{Folders: map[string]string{"home": "~/data", "imported": "~/imported"}}
-	w.facts.builder.Storage = map[string]Storage{"imported": {From: "/srv"}}
+	w.facts.builder.VolumeSettings = map[string]Storage{"imported": {ImportFrom: "/srv"}}
 	w.imports = []deploy.Import{{Volume: inVolume("imported").volume}}
 	w.facts.deployed.services = Services{"shop-web": {summary: summary{Volumes: []string{"shop-used", "shop-used-empty"}}}}
 

@@ -59,7 +59,7 @@ func (f facts) refusalOf(verdict dataloss.Verdict, m remount, oldFile string) er
 	case verdict == dataloss.RefuseOutdated:
 		return f.outdatedError(m)
 	case verdict == dataloss.RefuseMisplaced:
-		arrives := path.Join(f.storageOf(m.to.volume).From, m.to.folder)
+		arrives := path.Join(f.storageOf(m.to.volume).ImportFrom, m.to.folder)
 		return m.refusal(fmt.Sprintf("would get %s, but has %s now", arrives, m.from.folder), f.importSteps(m))
 	case verdict == dataloss.RefuseDropped:
 		return f.builder.droppedError(m, oldFile)

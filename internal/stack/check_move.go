@@ -45,7 +45,7 @@ func (c nodeChecker) checkMove(ctx context.Context) error {
 
 	// Volumes only move when the stack is created or recreated.
 	kind := c.change.Strategy.Kind
-	if c.change.priorState != nil && !c.change.GetsInstances() {
+	if c.change.priorState != nil && !c.change.GetsNewInstances() {
 		return nil
 	}
 	if err := c.warnOfClients(ctx); err != nil || kind == plan.StackRolling || kind == plan.StackReplace {
@@ -66,8 +66,8 @@ func (c Change) abandonsNode() bool { return len(c.copiesToAbandon)+len(c.abando
 
 // Nodes returns the nodes of the service's active instances, sorted. The result is empty on a standalone server.
 func (s *Service) Nodes() (nodes []string) {
-	for _, replica := range s.Seen.Replicas {
-		if replica.Active != nil && len(s.Seen.Nodes) > 0 {
+	for _, replica := range s.Observed.Replicas {
+		if replica.Active != nil && len(s.Observed.Nodes) > 0 {
 			nodes = append(nodes, replica.Active.Node)
 		}
 	}
@@ -117,7 +117,7 @@ func (c nodeChecker) checkImportNodes() error {
 		for _, s := range c.deployed.services.Sorted() {
 			config, _ := s.Config()
 			usesIt := func(use app.FolderUse) bool { return !use.Adopted && app.PathIsWithin(use.Path, path.Clean(one.From)) }
-			isOnAllNodes := slices.Contains(s.Shared, path.Clean(one.From)) // the folder is in shared storage
+			isOnAllNodes := slices.Contains(s.SharedFolders, path.Clean(one.From)) // the folder is in shared storage
 			if !isOnAllNodes && slices.ContainsFunc(app.FolderUses(c.builder.Input.Name, config.App.Devices), usesIt) {
 				nodes = append(nodes, s.Nodes()...)
 			}

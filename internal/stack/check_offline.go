@@ -16,7 +16,7 @@ import (
 )
 
 // This file holds the checks for a stack in a cluster with offline nodes. The stack can "abandon" its instances on such a node and start new ones
-// elsewhere, but only if the old and the new instances cannot interfere with each other. A Copy describes the instances and volumes on such a
+// elsewhere, but only if the old and the new instances cannot interfere with each other. A StrandedCopy describes the instances and volumes on such a
 // node. A fence is an Incus profile that keeps the old instances from starting when their node returns.
 
 // Outage describes an offline or evacuated node that prevents the stack from being changed.
@@ -33,7 +33,7 @@ type Outage struct {
 // findOutage returns an Outage if a replica is on a node that is evacuated or unreachable, and nil otherwise.
 func (all Services) findOutage() *Outage {
 	for _, s := range all.Sorted() {
-		for _, r := range s.Seen.Replicas {
+		for _, r := range s.Observed.Replicas {
 			if i := cmp.Or(r.Active, r.Candidate); r.Offline != "" && i != nil { // r.Offline is set in both cases
 				return &Outage{Node: i.Node, Offline: i.Unreachable(), Pinned: true}
 			}
@@ -105,7 +105,7 @@ func (c Change) checkAbandons() error {
 
 // whyCannotDrain returns the reason why drain_nodes cannot take the stack off the node of nodeCopy. It returns "" if the stack only needs a restore
 // or another node to go to.
-func (b appBuilder) whyCannotDrain(nodeCopy Copy) string {
+func (b appBuilder) whyCannotDrain(nodeCopy StrandedCopy) string {
 	if nodeCopy.Node == b.placement.Data && b.cluster.node(nodeCopy.Node).Evacuated {
 		return "the data of an evacuated node is not given up"
 	}
@@ -113,12 +113,12 @@ func (b appBuilder) whyCannotDrain(nodeCopy Copy) string {
 }
 
 // whyCannotAbandon returns the reason why new instances must not start while the instances of nodeCopy still exist, or "" if they may.
-func (b appBuilder) whyCannotAbandon(nodeCopy Copy) string {
+func (b appBuilder) whyCannotAbandon(nodeCopy StrandedCopy) string {
 	joinsNetwork := func(s compose.Service) bool { return s.App.Container.Options.Network.JoinedInstance != "" }
 	switch {
 	case b.Network.Uplink != "": // the stack is on an OVN overlay network
 		return "OVN gives no address to a second instance"
-	case !nodeCopy.Fenced:
+	case !nodeCopy.IsFenced:
 		return "an earlier provider has created its instances, so nothing would keep them from starting when that node returns"
 	case slices.ContainsFunc(b.Project.Services, joinsNetwork):
 		return "its services share a network by the name of an instance, which that node still has"
@@ -135,7 +135,7 @@ func (b appBuilder) whyCannotAbandon(nodeCopy Copy) string {
 // whyCannotStartElsewhere returns the reason why the service must not start on another node, or "" if it may. An offline node may only be cut off from the
 // cluster, so its instances may still write to storage that other nodes use too.
 func (s *Service) whyCannotStartElsewhere(node string) string {
-	for _, i := range s.Seen.Instances() {
+	for _, i := range s.Observed.Instances() {
 		if i.Node == node && s.OwnsShare {
 			return "if it is only cut off, service " + s.Name + " may still write to its share"
 		}
@@ -152,7 +152,7 @@ func (s *Service) whyCannotStartElsewhere(node string) string {
 // partly restored.
 func (c Change) lostVolumes(current deployed) (names []string) {
 	for name, s := range c.existingServices {
-		if now := current.services[name]; now == nil || now.Seen.First() == nil {
+		if now := current.services[name]; now == nil || now.Observed.First() == nil {
 			names = append(names, s.Volumes...)
 		}
 	}
@@ -175,7 +175,7 @@ func (c Change) checkLostData(current deployed, dataNode string) error {
 	hasAbandonedNode := c.abandonsNode()
 	for _, nodeCopy := range c.copiesToRetire {
 		// An earlier apply abandoned this node, and the placement now puts the data there again.
-		dataReturnsThere := nodeCopy.Recorded && nodeCopy.Node == dataNode
+		dataReturnsThere := nodeCopy.WasAbandoned && nodeCopy.Node == dataNode
 		if len(lost) > 0 && !hasAbandonedNode && dataReturnsThere {
 			return current.returnedNodeError(nodeCopy)
 		}
@@ -194,10 +194,10 @@ func (c Change) checkLostData(current deployed, dataNode string) error {
 
 // returnedNodeError returns the error for a node that came back after an interrupted apply had abandoned it. The message lists the commands that put the
 // old instances back into use.
-func (d deployed) returnedNodeError(nodeCopy Copy) error {
+func (d deployed) returnedNodeError(nodeCopy StrandedCopy) error {
 	var substitutes []string
 	for _, s := range d.services.Sorted() {
-		for _, i := range s.Seen.Instances() {
+		for _, i := range s.Observed.Instances() {
 			substituteSuffix := app.SubstituteName("", i.Node) // "-on-NODE", added because an abandoned instance had the usual name
 			if strings.Contains(i.Name, substituteSuffix) {
 				substitutes = append(substitutes, i.Name)
@@ -232,10 +232,10 @@ func (c nodeChecker) checkOfflineNodes(ctx context.Context, nodes fleet.Fleet) e
 // changesFirewall reports whether the request changes which ports of the service are open to other machines.
 func (c nodeChecker) changesFirewall(want plan.Request) bool {
 	var present []string
-	if now := c.deployed.services[want.App.Name]; now != nil && now.Seen.First() != nil {
-		present = openPorts(app.PortsOf(now.Seen.First().Config))
+	if now := c.deployed.services[want.App.Name]; now != nil && now.Observed.First() != nil {
+		present = openPorts(app.PortsOf(now.Observed.First().Config))
 	} else if before := c.change.privateState.Services[want.App.Name]; before != nil { // no instance can be read, so use the last refresh
-		present = before.Open
+		present = before.OpenPorts
 	}
 	return !slices.Equal(present, openPorts(want.App.Ports))
 }

@@ -23,11 +23,11 @@ func says(err error, want string) bool {
 func withData(local bool) Services {
 	i := &inventory.Instance{Name: "shop-db", Node: "m2", Mounts: map[string]inventory.Mount{"db": {Volume: "shop-db", Local: local}}}
 	seen := inventory.App{Replicas: map[string]*inventory.Replica{"0": {Active: i}}}
-	return Services{"shop-db": {summary: summary{Volumes: []string{"shop-db"}}, Seen: seen}, "shop-clock": {summary: summary{Order: -1}}}
+	return Services{"shop-db": {summary: summary{Volumes: []string{"shop-db"}}, Observed: seen}, "shop-clock": {summary: summary{Order: -1}}}
 }
 
-func copyOn(node string) []Copy {
-	return []Copy{{Abandoned: inventory.Abandoned{Node: node}, Fenced: true}}
+func copyOn(node string) []StrandedCopy {
+	return []StrandedCopy{{Abandoned: inventory.Abandoned{Node: node}, IsFenced: true}}
 }
 
 func TestWhenAStackMayRunBesideItsCopyOnAnOfflineNode(t *testing.T) {
@@ -41,7 +41,7 @@ func TestWhenAStackMayRunBesideItsCopyOnAnOfflineNode(t *testing.T) {
 	}{
 		{"with local volumes", func(*reader) {}, ""},
 		{"on an overlay", func(w *reader) { w.change.Network.Uplink = "uplink" }, "OVN"},
-		{"without a fence", func(w *reader) { w.change.copiesToAbandon[0].Fenced = false }, "nothing would keep them from starting"},
+		{"without a fence", func(w *reader) { w.change.copiesToAbandon[0].IsFenced = false }, "nothing would keep them from starting"},
 		{"with the network of a service", func(w *reader) { w.change.Project.Services = []compose.Service{joins} }, "share a network"},
 		{"with a volume that the copy still reaches", func(w *reader) { w.change.existingServices = withData(false) }, "may still write to volume shop-db"},
 		{"with such a volume on a node that runs", func(w *reader) {
@@ -80,7 +80,7 @@ func TestWhenAStackStartsWithoutTheDataOfItsNode(t *testing.T) {
 	returned := func(node string) func(*reader) {
 		return func(w *reader) {
 			w.change.copiesToRetire = copyOn(node)
-			w.change.copiesToRetire[0].Recorded = true
+			w.change.copiesToRetire[0].WasAbandoned = true
 		}
 	}
 	for _, c := range []struct {
@@ -141,8 +141,8 @@ func TestOnWhichNodeAFolderIsCopied(t *testing.T) {
 		want.App.Devices = map[string]map[string]string{"db": c.device}
 		var w nodeChecker
 		w.deployed.services = withData(true)
-		w.deployed.services["shop-db"].Seen.Nodes = map[string]app.NodeStatus{"m2": c.status}
-		w.deployed.services["shop-db"].Shared = []string{"/mnt/db"}
+		w.deployed.services["shop-db"].Observed.Nodes = map[string]app.NodeStatus{"m2": c.status}
+		w.deployed.services["shop-db"].SharedFolders = []string{"/mnt/db"}
 		w.deployed.services["shop-db"].record = &record{Config: storeConfig(want)}
 		w.builder.cluster = &Cluster{Nodes: []placement.Node{{Name: "m2", Status: c.status}}}
 		w.builder.placement.Data = c.to

@@ -96,7 +96,7 @@ func (all Services) viewsOf(target location) (views []mountView) {
 		for _, mount := range mountsOf(config.App) {
 			if s.hasReadableMounts() && mount.storageName() == target.storageName() && app.PathIsWithin(target.folder, mount.folder) {
 				at := path.Join(mount.volume.Path, strings.TrimPrefix(target.folder, mount.folder))
-				views = append(views, mountView{s.Seen.First().Name, at, mount.volume.ReadOnly})
+				views = append(views, mountView{s.Observed.First().Name, at, mount.volume.ReadOnly})
 			}
 		}
 	}

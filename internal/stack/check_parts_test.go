@@ -65,10 +65,10 @@ func TestWhichNewPartOfAnAdoptedFolderWouldBeEmpty(t *testing.T) {
 		before.App.Volumes = []renderer.Volume{c.before}
 		web := &Service{record: &record{Config: storeConfig(before)}}
 		if !c.isUnmounted {
-			web.Adopted = map[string]string{"shop-srv-data": "/srv/data"}
+			web.AdoptedFolders = map[string]string{"shop-srv-data": "/srv/data"}
 		}
 		if c.seenBy != "" {
-			web.Seen.Replicas = map[string]*inventory.Replica{"0": {Active: &inventory.Instance{Name: c.seenBy, State: inventory.Running}}}
+			web.Observed.Replicas = map[string]*inventory.Replica{"0": {Active: &inventory.Instance{Name: c.seenBy, State: inventory.Running}}}
 		}
 
 		w := ready

@@ -42,7 +42,7 @@ func (f facts) checkSecretLabels(ctx context.Context, e *rollout.Engine) (warnin
 
 // isHiddenFromSocket reports whether the service exists and the Docker socket lists none of its instances. s may be nil.
 func (s *Service) isHiddenFromSocket() bool {
-	return s != nil && !slices.ContainsFunc(s.Seen.Instances(), func(i *inventory.Instance) bool {
+	return s != nil && !slices.ContainsFunc(s.Observed.Instances(), func(i *inventory.Instance) bool {
 		l, isKnown := listing.Of(i.Config)
 		return isKnown && !l.Hidden
 	})

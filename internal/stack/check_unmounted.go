@@ -67,11 +67,11 @@ func (d deployed) losesReplica(s ServiceChange, key string) bool {
 	}
 
 	now := d.services[s.Want.App.Name]
-	if now == nil || now.Seen.First() == nil {
+	if now == nil || now.Observed.First() == nil {
 		return true
 	}
 	former, _ := now.Config()
-	return now.Seen.Replicas[key] != nil || slices.ContainsFunc(former.ReplicaList(), hasKey)
+	return now.Observed.Replicas[key] != nil || slices.ContainsFunc(former.ReplicaList(), hasKey)
 }
 
 const unusedDataTitle = "Existing data is not used"

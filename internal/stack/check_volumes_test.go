@@ -53,7 +53,7 @@ func TestWhichMissingEnvFileIsRefused(t *testing.T) {
 	} {
 		var f facts
 		f.builder.Project = &compose.Project{Env: c.env}
-		f.deployed.services = Services{"shop-db": {record: &record{Env: []string{"DATA"}}}, "shop-old": {}}
+		f.deployed.services = Services{"shop-db": {record: &record{EnvFileVars: []string{"DATA"}}}, "shop-old": {}}
 		f.change = changeWith(c.action)
 		if err := f.checkEnv(); (err != nil) != c.refused {
 			t.Errorf("%s: got %v", c.what, err)

@@ -88,7 +88,7 @@ func (r reader) findMovedFiles(ctx context.Context) movedFiles {
 	all := movedFiles{byVolume: map[string]*movedFile{}}
 	for _, s := range r.change.Services {
 		now := r.deployed.services[s.Want.App.Name]
-		hasInstance := now != nil && now.record != nil && now.Seen.First() != nil
+		hasInstance := now != nil && now.record != nil && now.Observed.First() != nil
 		if !hasInstance || (!s.Removed() && !s.Plan.Has(plan.Replace)) {
 			continue
 		}
@@ -107,7 +107,7 @@ func (r reader) findMovedFiles(ctx context.Context) movedFiles {
 				all.addCopy(s, s.Want.App.Volumes[at], found[f.Path], pushed[f.Path])
 			case found[f.Path] == nil || !volume.Untouched(*found[f.Path], pushed[f.Path]):
 				all.warnings.Addf("Changes to a file are lost", "service %s has its own copy of %s, which this apply deletes. "+
-					"To keep it, first run `homelabops cp %s:%[2]s .`", s.Name, f.Path, now.Seen.First().Name)
+					"To keep it, first run `homelabops cp %s:%[2]s .`", s.Name, f.Path, now.Observed.First().Name)
 			}
 		}
 	}
@@ -145,7 +145,7 @@ func (all *movedFiles) addCopy(s ServiceChange, v renderer.Volume, found *incus.
 
 // filesOf reads the files that the provider wrote into the service's instance, keyed by path. Files that cannot be read are left out.
 func (r reader) filesOf(ctx context.Context, now *Service, before renderer.App) map[string]*incus.FoundFile {
-	i, all := now.Seen.First(), map[string]*incus.FoundFile{}
+	i, all := now.Observed.First(), map[string]*incus.FoundFile{}
 	for _, f := range before.Files {
 		tree, inside := volume.TreeAt(i, f.Path)
 		if found, _ := r.fileClient.FindFiles(ctx, tree, []string{inside}); found[inside] != nil {
@@ -166,7 +166,7 @@ func pushedDigests(s ServiceChange, now *Service, before renderer.App, found map
 	local, digests := compose.ContentOf(s.Want.App), map[string]string{}
 	for _, v := range before.Volumes {
 		if v.Common != nil {
-			for path, digest := range now.record.Copied[v.Common.Name()] {
+			for path, digest := range now.record.CopiedDigests[v.Common.Name()] {
 				digests[v.Path+path] = digest
 			}
 		}
@@ -193,7 +193,7 @@ func pushedDigests(s ServiceChange, now *Service, before renderer.App, found map
 	}
 
 	for _, guess := range guesses {
-		if shortDigests(map[string]string{"files": compose.ContentDigest(guess)})["files"] == now.Keys["files"] {
+		if shortDigests(map[string]string{"files": compose.ContentDigest(guess)})["files"] == now.KeyDigests["files"] {
 			return guess
 		}
 	}
@@ -228,7 +228,7 @@ func (s *Service) matchesOnlyFirst(one, other *compose.Project) bool {
 	inOther, _ := other.Service(s.Name)
 	otherKeys := shortDigests(inOther.Keys)
 	for key, digest := range shortDigests(inOne.Keys) {
-		if digest == s.Keys[key] && digest != otherKeys[key] {
+		if digest == s.KeyDigests[key] && digest != otherKeys[key] {
 			return true
 		}
 	}

@@ -100,7 +100,7 @@ func (c *forecaster) planAgain(ctx context.Context) (services []rollout.Planned,
 		if len(c.facts.imageErrors) > 0 {
 			want.App.Container.Args = nil // checking the arguments needs the image, and the plan already warns that it is unreadable
 		}
-		p, err := plan.Of(Kind, want, seen)
+		p, err := plan.Of(ServiceKind, want, seen)
 		if err != nil {
 			return nil, err
 		}
@@ -116,7 +116,7 @@ func (c *forecaster) warnOfDowntime(ctx context.Context, services []rollout.Plan
 		c.warnings.Add(c.facts.change.rollingWarnings()...)
 		return nil
 	}
-	if !c.facts.change.GetsInstances() || c.facts.change.losesData(c.facts.deployed) {
+	if !c.facts.change.GetsNewInstances() || c.facts.change.losesData(c.facts.deployed) {
 		return nil
 	}
 

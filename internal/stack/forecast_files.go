@@ -59,8 +59,8 @@ func (r *record) pathsWithChangedPermissions(a renderer.App) (paths []string) {
 		name, private := v.Common.Name(), compose.PrivatePaths(v.Common)
 		for _, f := range v.Common.Files {
 			// The record has the digest of each file that the last apply copied, and the paths that other users could not read.
-			copied, existed := r.Copied[name][f.Path]
-			privacyChanged := slices.Contains(private, f.Path) != slices.Contains(r.Private[name], f.Path)
+			copied, existed := r.CopiedDigests[name][f.Path]
+			privacyChanged := slices.Contains(private, f.Path) != slices.Contains(r.PrivatePaths[name], f.Path)
 			// The digest covers the executable bit, so a file that differs only in that bit matches once the bit is inverted.
 			switch {
 			case !existed || (!privacyChanged && copied != toggleExecutable(f).Digest()): // a new file, or no change of permissions was detected

@@ -81,7 +81,7 @@ func (d *Draft) readAtStoredLevel(ctx context.Context, existing Services) projec
 
 // planAtStoredLevel plans the stack without the settings that its level ignores. It returns false if the stack moves to the latest level instead,
 // because the level makes no difference or the change creates instances anyway.
-func (d *Draft) planAtStoredLevel(prior *Prior, state Memory) (Change, bool) {
+func (d *Draft) planAtStoredLevel(prior *Prior, state PrivateState) (Change, bool) {
 	if prior == nil {
 		return Change{}, false
 	}
@@ -98,7 +98,7 @@ func (d *Draft) planAtStoredLevel(prior *Prior, state Memory) (Change, bool) {
 	}
 
 	c := d.planProject(project, level, prior, state)
-	if c.GetsInstances() {
+	if c.GetsNewInstances() {
 		return Change{}, false
 	}
 

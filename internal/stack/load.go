@@ -49,7 +49,7 @@ func (d *Draft) checkOverlay() error {
 		}
 
 		public := slices.IndexFunc(s.App.Ports, isPublic)
-		if public >= 0 && d.Listen == "" {
+		if public >= 0 && d.ListenAddress == "" {
 			return fmt.Errorf("service %q publishes %s, but an overlay can't use the server's addresses. Set listen_address", s.Name, s.App.Ports[public])
 		}
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// Kind is the App type of all services: a generic workload that may have data.
-var Kind = generic.Stateful{}
+// ServiceKind is the App type of all services: a generic workload that may have data.
+var ServiceKind = generic.Stateful{}
 
 // Arguments holds the arguments of a homelabops_stack.
 type Arguments struct {
@@ -23,7 +23,7 @@ type Arguments struct {
 	Secrets        map[string]string // values may be missing until the apply
 	SecretsVersion int64
 	Overrides      map[string]Override // by service
-	Storage        map[string]Storage  // by the key of the volume
+	VolumeSettings map[string]Storage  // by the key of the volume
 	SharedStorage  string              // a path on all nodes, or an NFS export such as "nas:/export"; empty if unset
 	Policy         plan.Policy
 	DefaultChecks  plan.HealthChecks
@@ -32,15 +32,15 @@ type Arguments struct {
 	RestoresBackup bool // new volumes are filled from a backup
 	StartsEmpty    bool // the user has chosen to start with empty volumes instead of a backup
 	Profiles       []string
-	Listen         string   // listen_address, on which ports are published if the stack uses an overlay
+	ListenAddress  string   // listen_address, on which ports are published if the stack uses an overlay
 	Node           string   // pins the whole stack to one node; empty if unset
-	Drained        []string // drain_nodes of the provider
+	DrainNodes     []string // drain_nodes of the provider
 	Replaced       bool     // Terraform destroys the previous stack in the same apply
 	StoragePool    string
 	RestorePoint   string        // changing it returns the stack to the restore point of that name
 	FollowTags     bool          // update the services when their image tags point to new builds
 	Follow         follow.Policy // the rules for such updates
-	Packed         string        // all arguments except the secrets, serialized and stored for `terraform import`
+	Serialized     string        // all arguments except the secrets, serialized and stored for `terraform import`
 }
 
 // Override holds the settings of a service for which Compose has no key.
@@ -60,12 +60,12 @@ type Override struct {
 
 // Storage holds the settings of one volume, from the argument `volumes`.
 type Storage struct {
-	Written string // the key in `volumes`, as the user wrote it
-	Size    string
-	Pool    string
-	From    string // import_from
-	Local   string // the user's reason to keep the volume out of shared storage; empty if unset
-	Accepts string // accept_data: lets the stack start on a folder in shared storage that isn't marked as its latest data
+	UserKey     string // the key in `volumes`, as the user wrote it
+	Size        string
+	Pool        string
+	ImportFrom  string // import_from
+	LocalReason string // the user's reason to keep the volume out of shared storage; empty if unset
+	AcceptData  string // accept_data: lets the stack start on a folder in shared storage that isn't marked as its latest data
 }
 
 // FromDocker is the value of import_from that imports the volume which Docker has created for the same Compose project.

@@ -27,7 +27,7 @@ type Service struct {
 	// homelabops_docker_socket.
 	Listings []string `json:"listings,omitempty"`
 
-	Seen     inventory.App            `json:"-"` // the instances, as read from the server
+	Observed inventory.App            `json:"-"` // the instances, as read from the server
 	Rendered map[string]plan.Rendered `json:"-"` // Config, rendered for each replica; nil unless its hashes match the instances
 
 	// record is the description of the service that the provider stores on its instances. It is nil if the Service comes from private state, or if
@@ -92,7 +92,7 @@ func (all Services) Expected() (names []string) {
 
 // Empty reports whether no service has an instance.
 func (all Services) Empty() bool {
-	return !slices.ContainsFunc(all.Sorted(), func(s *Service) bool { return !s.Seen.Empty() })
+	return !slices.ContainsFunc(all.Sorted(), func(s *Service) bool { return !s.Observed.Empty() })
 }
 
 // Observe reads the services of a stack from the server. A service in prior that has lost its instances stays in the result, with its previous summary.
@@ -104,18 +104,18 @@ func Observe(ctx context.Context, e *rollout.Engine, stack string, prior Service
 
 	all := Services{}
 	for name, s := range prior {
-		all[name] = &Service{summary: s.summary, Seen: s.Seen}
+		all[name] = &Service{summary: s.summary, Observed: s.Observed}
 	}
 	for _, raw := range project.OfOwner(stack) {
 		if name := raw.Config[app.KeyApp]; name != "" && all[name] == nil {
-			all[name] = &Service{summary: summary{Name: raw.Config[app.KeyService]}, Seen: inventory.App{Type: compose.AppType}}
+			all[name] = &Service{summary: summary{Name: raw.Config[app.KeyService]}, Observed: inventory.App{Type: compose.AppType}}
 		}
 	}
 
 	var reads errgroup.Group // concurrent reads share their list requests
 	for name, s := range all {
 		reads.Go(func() (err error) {
-			s.Seen, err = e.Observe(ctx, name, s.Seen)
+			s.Observed, err = e.Observe(ctx, name, s.Observed)
 			return err
 		})
 	}
@@ -125,7 +125,7 @@ func Observe(ctx context.Context, e *rollout.Engine, stack string, prior Service
 
 	mayBeOurs := func(i *inventory.Instance) bool { return i.Unreachable() || i.Config[app.KeyStack] == stack }
 	for name, s := range all {
-		if instances := s.Seen.Instances(); len(instances) > 0 && !slices.ContainsFunc(instances, mayBeOurs) {
+		if instances := s.Observed.Instances(); len(instances) > 0 && !slices.ContainsFunc(instances, mayBeOurs) {
 			delete(all, name) // another resource has taken the name since
 		} else if err := s.readDetails(ctx, e); err != nil {
 			return nil, err
@@ -137,7 +137,7 @@ func Observe(ctx context.Context, e *rollout.Engine, stack string, prior Service
 
 // wasInterrupted reports whether any service shows traces of an apply that did not finish.
 func (all Services) wasInterrupted() bool {
-	return slices.ContainsFunc(all.Sorted(), func(s *Service) bool { return s.Seen.WasInterrupted() })
+	return slices.ContainsFunc(all.Sorted(), func(s *Service) bool { return s.Observed.WasInterrupted() })
 }
 
 // explainDrift marks the drift of all services as possibly caused by an interrupted apply if any one service was interrupted. An apply also closes
@@ -145,7 +145,7 @@ func (all Services) wasInterrupted() bool {
 func (all Services) explainDrift() {
 	interrupted := all.wasInterrupted()
 	for _, s := range all {
-		for _, i := range s.Seen.Instances() {
+		for _, i := range s.Observed.Instances() {
 			i.Interrupted = interrupted && len(i.Drift) > 0
 		}
 	}
@@ -154,26 +154,26 @@ func (all Services) explainDrift() {
 // readDetails fills in the fields of s that derive from its instances: the record, any drift from the recorded configuration, and whether the service's
 // program has ended normally.
 func (s *Service) readDetails(ctx context.Context, e *rollout.Engine) (err error) {
-	first := s.Seen.First()
-	s.record, err = parseRecord(s.Seen.Arguments())
+	first := s.Observed.First()
+	s.record, err = parseRecord(s.Observed.Arguments())
 	if err != nil || first == nil {
 		return err
 	}
 
-	s.Listings = listingsOf(s.Seen)
+	s.Listings = listingsOf(s.Observed)
 	if s.record != nil {
 		s.summary = s.record.Summary
-		rendered, err := plan.Render(Kind, s.record.Config.load())
+		rendered, err := plan.Render(ServiceKind, s.record.Config.load())
 		// Trust the recorded configuration only if it reproduces both hashes on the instance: that of the settings which need a new instance (Cold), and
 		// that of the settings which are updated in place.
 		if now := rendered[first.Tags.Replica]; err == nil && now.Cold == first.Tags.Spec && now.InPlace == first.Tags.InPlace {
 			s.Rendered = rendered
-			plan.FindDrift(s.Seen, rendered)
+			plan.FindDrift(s.Observed, rendered)
 		}
 	}
 
 	// The service has ended if each stopped instance is known to have exited successfully, and was not stopped by the provider.
-	stopped := slices.DeleteFunc(s.Seen.Instances(), func(i *inventory.Instance) bool { return i.Running() })
+	stopped := slices.DeleteFunc(s.Observed.Instances(), func(i *inventory.Instance) bool { return i.Running() })
 	s.Ended = len(stopped) > 0
 	for _, i := range stopped {
 		failure, isExitKnown := "", i.Config[app.KeyExitPolicy] == app.MustEnd // such an instance is only promoted after it has exited successfully
@@ -187,31 +187,31 @@ func (s *Service) readDetails(ctx context.Context, e *rollout.Engine) (err error
 	return nil
 }
 
-// Memory is the Terraform private state of a stack. Plans are computed from it instead of from the server, because Terraform plans again during the
+// PrivateState is the Terraform private state of a stack. Plans are computed from it instead of from the server, because Terraform plans again during the
 // apply and both results must match.
-type Memory struct {
-	Format   int                       `json:"format"`
-	Services Services                  `json:"services"`
-	Cluster  *Cluster                  `json:"cluster,omitempty"`
-	Tags     map[string]*follow.Record `json:"tags,omitempty"` // keyed by image, so that its services update together
-	Room     restore.RetentionRoom     `json:"room,omitzero"`  // which kinds of apply would delete no restore point
+type PrivateState struct {
+	Format       int                       `json:"format"`
+	Services     Services                  `json:"services"`
+	Cluster      *Cluster                  `json:"cluster,omitempty"`
+	ImageTags    map[string]*follow.Record `json:"tags,omitempty"` // keyed by image, so that its services update together
+	RoomForPoint restore.RetentionRoom     `json:"room,omitzero"`  // which kinds of apply would delete no restore point
 }
 
 // WasCreated reports whether the stack exists and its creation has finished.
 func (all Services) WasCreated() bool {
-	return !all.Empty() && !all.any(func(s *Service) bool { return s.Seen.Unfinished() })
+	return !all.Empty() && !all.any(func(s *Service) bool { return s.Observed.Unfinished() })
 }
 
 // adoptedFolders returns the server folders that volumes have already replaced, for compose.Input.Copied.
 func (all Services) adoptedFolders() (folders []string) {
 	for _, s := range all.Sorted() {
-		folders = slices.AppendSeq(folders, maps.Values(s.Adopted))
+		folders = slices.AppendSeq(folders, maps.Values(s.AdoptedFolders))
 	}
 	return folders
 }
 
 // hasReadableMounts reports whether the service has a running instance through which its mounts can be read.
 func (s *Service) hasReadableMounts() bool {
-	i := s.Seen.First()
+	i := s.Observed.First()
 	return i != nil && i.Running() && !i.Frozen()
 }

@@ -20,12 +20,12 @@ import (
 
 // Cluster is the state of an Incus cluster that is needed to plan a stack. It is saved in private state, so its JSON names must never change.
 type Cluster struct {
-	Nodes       []placement.Node `json:"nodes"`
-	Pools       map[string]Reach `json:"pools"` // pools that are not listed are local to each node
-	DefaultPool string           `json:"default_pool"`
-	Data        string           `json:"data,omitempty"`      // the node that has the local volumes of the stack
-	Copies      []Copy           `json:"copies,omitempty"`    // what the stack has on offline or evacuated nodes
-	Unsettled   bool             `json:"unsettled,omitempty"` // an interrupted move has left volumes on a second node
+	Nodes             []placement.Node `json:"nodes"`
+	Pools             map[string]Reach `json:"pools"` // pools that are not listed are local to each node
+	DefaultPool       string           `json:"default_pool"`
+	DataNode          string           `json:"data,omitempty"`      // the node that has the local volumes of the stack
+	Copies            []StrandedCopy   `json:"copies,omitempty"`    // what the stack has on offline or evacuated nodes
+	HasUnfinishedMove bool             `json:"unsettled,omitempty"` // an interrupted move has left volumes on a second node
 }
 
 // Reach describes which nodes can use a volume in a storage pool that is not local.
@@ -37,13 +37,13 @@ const (
 	allAtOnce  Reach = "all nodes"
 )
 
-// Copy describes the instances and volumes that a stack has on an offline or evacuated node. An apply may abandon them and start the stack elsewhere.
-// The Copy then stays on record until the node returns and a later apply deletes the instances.
-type Copy struct {
+// StrandedCopy describes the instances and volumes that a stack has on an offline or evacuated node. An apply may abandon them and start the stack elsewhere.
+// The StrandedCopy then stays on record until the node returns and a later apply deletes the instances.
+type StrandedCopy struct {
 	inventory.Abandoned
-	Recorded bool `json:"recorded,omitempty"` // an earlier apply has abandoned it
-	Fenced   bool `json:"fenced,omitempty"`   // all its instances have the fence, a profile that can block their start
-	Running  bool `json:"running,omitempty"`  // the node is back online, and the instances never stopped
+	WasAbandoned bool `json:"recorded,omitempty"` // an earlier apply has abandoned it
+	IsFenced     bool `json:"fenced,omitempty"`   // all its instances have the fence, a profile that can block their start
+	StillRuns    bool `json:"running,omitempty"`  // the node is back online, and the instances never stopped
 }
 
 // node returns the named node. A node that is not in the cluster gets the status app.NodeRemoved.
@@ -92,7 +92,7 @@ func ReadCluster(ctx context.Context, e *rollout.Engine, settings ClusterSetting
 
 	usedPools := []string{c.DefaultPool}
 	for _, s := range services {
-		usedPools = append(usedPools, s.Seen.MountedPools()...)
+		usedPools = append(usedPools, s.Observed.MountedPools()...)
 	}
 	pools, err := fleet.Pools(ctx, e.Incus, usedPools...)
 	if err != nil {
@@ -110,8 +110,8 @@ func ReadCluster(ctx context.Context, e *rollout.Engine, settings ClusterSetting
 	if err != nil {
 		return nil, err
 	}
-	c.Data = dataNode(volumes)
-	c.Unsettled = volume.MoveIsOpen(slices.DeleteFunc(slices.Clone(volumes), func(v volume.Classified) bool { return c.IsOffline(v.Node) }))
+	c.DataNode = dataNode(volumes)
+	c.HasUnfinishedMove = volume.MoveIsOpen(slices.DeleteFunc(slices.Clone(volumes), func(v volume.Classified) bool { return c.IsOffline(v.Node) }))
 	return c, c.readCopies(ctx, e, settings.Stack, services, volumes, profiles)
 }
 

@@ -68,9 +68,9 @@ func (d *Draft) serviceOf(name string) *compose.Service {
 // embedsSecrets reports whether a secret may be in a file of the service or inside a longer string. In that case, the instance does not reveal which
 // part is the secret.
 func (r *record) embedsSecrets() bool {
-	usesSecretsArgument := r.Summary.Secrets != "" // secrets_wo
-	hasComposeSecrets := r.Summary.Keys["secrets"] != ""
-	usesDotEnv := len(r.Env) > 0
+	usesSecretsArgument := r.Summary.SecretsVersion != "" // secrets_wo
+	hasComposeSecrets := r.Summary.KeyDigests["secrets"] != ""
+	usesDotEnv := len(r.EnvFileVars) > 0
 	return usesSecretsArgument || hasComposeSecrets || usesDotEnv
 }
 
@@ -79,7 +79,7 @@ func (r *record) embedsSecrets() bool {
 func (r *record) sameSecretSettings(now compose.Service) bool {
 	keys := shortDigests(now.Keys)
 	changed := slices.ContainsFunc([]string{"command", "entrypoint", "files", "post_start", "pre_stop"}, func(key string) bool {
-		return keys[key] != r.Summary.Keys[key]
+		return keys[key] != r.Summary.KeyDigests[key]
 	})
 	return !changed && maps.Equal(r.Config.App.Environment, now.App.Environment)
 }

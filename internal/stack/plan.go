@@ -14,7 +14,7 @@ import (
 
 // Plan computes the change from the state that the last refresh found to the configuration. prior is nil for a new stack. Plan does no I/O
 // and does not modify its inputs.
-func (d *Draft) Plan(prior *Prior, state Memory) Change {
+func (d *Draft) Plan(prior *Prior, state PrivateState) Change {
 	// A stack from an earlier release keeps ignoring the Compose settings which that release ignored, until it gets new instances anyway.
 	if c, keepsLevel := d.planAtStoredLevel(prior, state); keepsLevel {
 		return c
@@ -26,7 +26,7 @@ func (d *Draft) Plan(prior *Prior, state Memory) Change {
 type planner struct{ Change }
 
 // planProject plans a Compose project that was loaded at the given compatibility level, which determines the Compose settings that take effect.
-func (d *Draft) planProject(project *compose.Project, level compose.Level, prior *Prior, state Memory) Change {
+func (d *Draft) planProject(project *compose.Project, level compose.Level, prior *Prior, state PrivateState) Change {
 	p := planner{Change{priorState: prior, privateState: state}}
 	p.appBuilder = appBuilder{
 		Arguments: d.Arguments, Project: project, compatLevel: level,
@@ -53,7 +53,7 @@ func (d *Draft) planProject(project *compose.Project, level compose.Level, prior
 // currentImage returns the metadata of the image that the service currently runs. Planning cannot read a new image, and does not need to: a new image
 // changes the service's hash regardless of its metadata.
 func (p *planner) currentImage(s compose.Service) compose.Image {
-	return cmp.Or(p.existingServices[s.App.Name], &Service{}).Facts
+	return cmp.Or(p.existingServices[s.App.Name], &Service{}).ImageInfo
 }
 
 // chooseNodes assigns the replicas to nodes, and decides what happens to the stack's instances on offline nodes. It sets p.Refusal or p.Outage if
@@ -88,7 +88,7 @@ func (p *planner) planServices() {
 
 	for _, before := range removed.Sorted() {
 		s := ServiceChange{Name: before.Name, existing: before}
-		s.Want.App.AppSpec = renderer.AppSpec{Name: before.Seen.Name, Type: compose.AppType, Owner: p.Input.Name}
+		s.Want.App.AppSpec = renderer.AppSpec{Name: before.Observed.Name, Type: compose.AppType, Owner: p.Input.Name}
 		s.Want.Rollout = p.Policy
 		p.Services = append(p.Services, s)
 	}
@@ -110,10 +110,10 @@ func (c Change) runningBuild(s ServiceChange) plan.Expected {
 		if other == nil || other.Image != s.Want.App.Image {
 			continue
 		}
-		if i := other.Seen.First(); i != nil {
+		if i := other.Observed.First(); i != nil {
 			return plan.Expected{Fingerprint: i.Tags.Image, Digest: i.Tags.Digest}
 		}
-		return plan.Expected{Digest: other.Facts.Digest}
+		return plan.Expected{Digest: other.ImageInfo.Digest}
 	}
 	return plan.Expected{}
 }
@@ -130,8 +130,8 @@ func (c Change) withPlan(s ServiceChange) ServiceChange {
 		s.Want.Prior.Version = s.existing.Version
 	}
 
-	rendered, _ := plan.RenderChange(Kind, s.Want) // rendering never fails for the generic App types
-	s.Plan = plan.Decide(Kind, s.Want, s.observed(), rendered)
+	rendered, _ := plan.RenderChange(ServiceKind, s.Want) // rendering never fails for the generic App types
+	s.Plan = plan.Decide(ServiceKind, s.Want, s.observed(), rendered)
 	return c.applyStopped(s)
 }
 

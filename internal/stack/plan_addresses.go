@@ -30,7 +30,7 @@ func AddressesOf(a renderer.App) Addresses {
 func (s *Service) Addresses() Addresses {
 	config, _ := s.Config()
 	all := AddressesOf(config.App)
-	if i := s.Seen.First(); i != nil && all.Leased {
+	if i := s.Observed.First(); i != nil && all.Leased {
 		for _, a := range i.NICs[launcher.LANDevice].Addresses {
 			if a.Family == "inet" && all.LAN == "" {
 				all.LAN = a.Address
@@ -46,11 +46,11 @@ func (s ServiceChange) Labels() map[string]*string { return s.compose.Labels }
 // LowestPort returns the lowest port that the service exposes, or 0 if there is none. known is false if the port depends on an image that has not
 // been read yet. Use Work.LowestPort in that case.
 func (s ServiceChange) LowestPort() (port int, known bool) {
-	if s.existing == nil || s.existing.Facts.Digest == "" { // no image metadata is stored
+	if s.existing == nil || s.existing.ImageInfo.Digest == "" { // no image metadata is stored
 		return 0, false
 	}
 
-	port = s.compose.LowestPort(s.existing.Facts)
+	port = s.compose.LowestPort(s.existing.ImageInfo)
 	// A port from `expose` or `ports` is known without the image. If a new image exposes a lower port, the next change picks it up.
 	isFromComposeFile := port != 0 && port == s.compose.Exposed
 	return port, s.keepsImage() || isFromComposeFile

@@ -186,7 +186,7 @@ func (b appBuilder) attachToOverlay(name string, want *plan.DesiredState) {
 		}
 	}
 	if len(public) > 0 {
-		want.Endpoint = &app.Endpoint{ListenAddress: b.Listen, Ports: public}
+		want.Endpoint = &app.Endpoint{ListenAddress: b.ListenAddress, Ports: public}
 	}
 	a.Ports = slices.DeleteFunc(slices.Clone(a.Ports), isPublic)
 }

@@ -26,12 +26,12 @@ type Change struct {
 	Outage  *Outage
 	Refusal error
 
-	priorState           *Prior // nil for a new stack
-	isRestoredFromBackup bool   // all existing volumes were just restored from the backup
-	privateState         Memory // the private state, without the instances that the change abandons
+	priorState           *Prior       // nil for a new stack
+	isRestoredFromBackup bool         // all existing volumes were just restored from the backup
+	privateState         PrivateState // the private state, without the instances that the change abandons
 	// copiesToAbandon holds the instances on unavailable nodes that the change gives up.
 	// copiesToRetire holds the abandoned instances that it deletes.
-	copiesToAbandon, copiesToRetire []Copy
+	copiesToAbandon, copiesToRetire []StrandedCopy
 }
 
 // ServiceChange is the plan for one service.
@@ -94,15 +94,15 @@ func (s ServiceChange) currentVersion() string {
 	return s.existing.Version
 }
 
-// Waits reports whether the service has no instance after the change because its node is offline.
-func (s ServiceChange) Waits() bool { return s.FirstInstance() == "" }
+// WaitsForNode reports whether the service has no instance after the change because its node is offline.
+func (s ServiceChange) WaitsForNode() bool { return s.FirstInstance() == "" }
 
 // observed returns the observed state of the service's App, which is empty for a new service.
 func (s ServiceChange) observed() inventory.App {
 	if s.existing == nil {
 		return inventory.App{Name: s.Want.App.Name}
 	}
-	return s.existing.Seen
+	return s.existing.Observed
 }
 
 // remainingServices returns the services that are in the Compose files, that is, all but the removed ones.
@@ -128,14 +128,14 @@ func (c Change) usesRestorePoint() bool {
 // restore_point that was left in the configuration.
 func (c Change) wasApplied() bool { return c.priorState != nil && c.priorState.Applied }
 
-// GetsInstances reports whether the change creates or replaces instances of an existing stack. StopsService tells which services are down meanwhile.
-func (c Change) GetsInstances() bool {
+// GetsNewInstances reports whether the change creates or replaces instances of an existing stack. StopsService tells which services are down meanwhile.
+func (c Change) GetsNewInstances() bool {
 	return c.priorState != nil && slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.Plan.Has(plan.Create, plan.Replace) })
 }
 
 // OutdatesBackup reports whether the latest backup may no longer match the stack after the change.
 func (c Change) OutdatesBackup() bool {
-	return c.usesRestorePoint() || (c.GetsInstances() && c.Project.Digest != c.priorState.Digest)
+	return c.usesRestorePoint() || (c.GetsNewInstances() && c.Project.Digest != c.priorState.Digest)
 }
 
 // Repairs reports whether the change starts a stopped service that should be running.

@@ -24,11 +24,11 @@ volumes: {db: }
 
 func draftOf(t *testing.T, text string, changes ...func(*Arguments)) *Draft {
 	t.Helper()
-	return draftAfter(t, Memory{}, text, changes...)
+	return draftAfter(t, PrivateState{}, text, changes...)
 }
 
 // draftAfter is draftOf for a stack that an earlier release may have created.
-func draftAfter(t *testing.T, known Memory, text string, changes ...func(*Arguments)) *Draft {
+func draftAfter(t *testing.T, known PrivateState, text string, changes ...func(*Arguments)) *Draft {
 	t.Helper()
 	root := t.TempDir()
 	if err := os.WriteFile(filepath.Join(root, "compose.yaml"), []byte(text), 0o600); err != nil {
@@ -52,10 +52,10 @@ func draftAfter(t *testing.T, known Memory, text string, changes ...func(*Argume
 }
 
 // applied returns what a refresh would find after the creation of a stack.
-func applied(d *Draft) Memory { return foundAfter(d.Plan(nil, Memory{})) }
+func applied(d *Draft) PrivateState { return foundAfter(d.Plan(nil, PrivateState{})) }
 
-func foundAfter(c Change) Memory {
-	known := Memory{Services: Services{}}
+func foundAfter(c Change) PrivateState {
+	known := PrivateState{Services: Services{}}
 	for order, s := range c.Services {
 		a := s.Want.App
 		seen := inventory.App{Name: a.Name, Type: a.Type, Replicas: map[string]*inventory.Replica{}}
@@ -65,7 +65,7 @@ func foundAfter(c Change) Memory {
 			tags := app.Tags{App: a.Name, Type: a.Type, Replica: key, Version: a.Version, Spec: rendered.Cold, InPlace: rendered.InPlace, Phase: app.Active}
 			seen.Replicas[key] = &inventory.Replica{Active: &inventory.Instance{Name: task.Instance, State: inventory.Running, Tags: tags}}
 		}
-		known.Services[a.Name] = &Service{summary: c.newRecord(*s.compose, order, compose.Image{}, s.Want.DesiredState).Summary, Seen: seen}
+		known.Services[a.Name] = &Service{summary: c.newRecord(*s.compose, order, compose.Image{}, s.Want.DesiredState).Summary, Observed: seen}
 	}
 	return known
 }
@@ -100,7 +100,7 @@ func TestSettingsThatAnEarlierReleaseIgnoredWaitForAReplacement(t *testing.T) {
 	} {
 		file := strings.Replace(shop, "{MODE: a}", "{MODE: a}, "+c.settings, 1)
 		earlier := draftOf(t, file, func(a *Arguments) { a.Input.Level = c.ignoredAt })
-		known := foundAfter(earlier.planProject(earlier.Project, c.ignoredAt, nil, Memory{}))
+		known := foundAfter(earlier.planProject(earlier.Project, c.ignoredAt, nil, PrivateState{}))
 		prior := &Prior{Applied: true, Digest: earlier.Project.Digest}
 
 		same := draftAfter(t, known, file).Plan(prior, known)

@@ -15,7 +15,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// This file finds the instances and volumes that a stack has on offline or evacuated nodes (type Copy), and decides what a change does with them. The
+// This file finds the instances and volumes that a stack has on offline or evacuated nodes (type StrandedCopy), and decides what a change does with them. The
 // change can abandon a copy, which means continuing without it, and retire it once the node responds again, which deletes its instances. A fence is
 // an Incus profile that keeps abandoned instances from starting; see app.FenceName.
 
@@ -34,18 +34,18 @@ func (c *Cluster) readCopies(
 
 	for _, a := range recorded {
 		if a.Stack == stack {
-			c.Copies = append(c.Copies, Copy{Abandoned: a, Recorded: true, Running: slices.ContainsFunc(project.Abandoned, a.StillServes)})
+			c.Copies = append(c.Copies, StrandedCopy{Abandoned: a, WasAbandoned: true, StillRuns: slices.ContainsFunc(project.Abandoned, a.StillServes)})
 		}
 	}
 
 	for _, n := range c.Nodes {
 		node := n.Name
-		isEvacuated := n.Status == app.NodeEvacuated && c.Data != node // skip the data node: the data could move, but the stack could not return
+		isEvacuated := n.Status == app.NodeEvacuated && c.DataNode != node // skip the data node: the data could move, but the stack could not return
 		if !c.IsOffline(node) && !isEvacuated {
 			continue
 		}
 
-		nodeCopy := Copy{Abandoned: inventory.Abandoned{Project: cmp.Or(e.Incus.Project(), "default"), Stack: stack, Node: node}, Fenced: true}
+		nodeCopy := StrandedCopy{Abandoned: inventory.Abandoned{Project: cmp.Or(e.Incus.Project(), "default"), Stack: stack, Node: node}, IsFenced: true}
 		// Idles means that a fenced instance can boot without running its program. Like Fenced, it is true until an instance shows otherwise.
 		nodeCopy.Idles = true
 		fenced := usersOf(profiles, nodeCopy.Fence().Name)
@@ -53,13 +53,13 @@ func (c *Cluster) readCopies(
 			hasFence := slices.Contains(fenced, raw.Name)
 			if raw.Location == node && (hasFence || services.mayOwnInstance(raw.Name)) {
 				nodeCopy.Instances = append(nodeCopy.Instances, raw.Name)
-				nodeCopy.Fenced = nodeCopy.Fenced && hasFence
+				nodeCopy.IsFenced = nodeCopy.IsFenced && hasFence
 				nodeCopy.Idles = nodeCopy.Idles && services.obeysFence(raw.Name)
 			}
 		}
 
-		// The node only gets a Copy if the stack has instances or data there.
-		needsCopy := len(nodeCopy.Instances) > 0 || c.Data == node
+		// The node only gets a StrandedCopy if the stack has instances or data there.
+		needsCopy := len(nodeCopy.Instances) > 0 || c.DataNode == node
 		for _, v := range volumes {
 			if v.Node == node && v.State != volume.Abandoned {
 				nodeCopy.Volumes = append(nodeCopy.Volumes, v.Name)
@@ -68,9 +68,9 @@ func (c *Cluster) readCopies(
 		}
 		if isEvacuated {
 			// An evacuated node can only be abandoned if all instances of the stack there have the fence.
-			needsCopy = len(nodeCopy.Instances) > 0 && nodeCopy.Fenced && !services.anyUnfencedOn(node, fenced)
+			needsCopy = len(nodeCopy.Instances) > 0 && nodeCopy.IsFenced && !services.anyUnfencedOn(node, fenced)
 		}
-		if needsCopy && !slices.ContainsFunc(c.Copies, func(other Copy) bool { return other.Node == node }) {
+		if needsCopy && !slices.ContainsFunc(c.Copies, func(other StrandedCopy) bool { return other.Node == node }) {
 			c.Copies = append(c.Copies, nodeCopy)
 		}
 	}
@@ -91,14 +91,14 @@ func usersOf(profiles []incus.Profile, name string) (instances []string) {
 
 // mayOwnInstance reports whether the named instance on an offline node may belong to one of the services.
 func (all Services) mayOwnInstance(instance string) bool {
-	return slices.ContainsFunc(all.Sorted(), func(s *Service) bool { return slices.Contains(s.Seen.Unreachable(), instance) })
+	return slices.ContainsFunc(all.Sorted(), func(s *Service) bool { return slices.Contains(s.Observed.Unreachable(), instance) })
 }
 
 // obeysFence reports whether the named instance obeys the fence by itself. Its launcher, the provider's program that starts the service inside the
 // container, then idles instead of starting the service.
 func (all Services) obeysFence(instance string) bool {
 	return all.any(func(s *Service) bool {
-		_, i := s.Seen.Find(instance)
+		_, i := s.Observed.Find(instance)
 		return i != nil && i.HeedsFence
 	})
 }
@@ -106,28 +106,28 @@ func (all Services) obeysFence(instance string) bool {
 // anyUnfencedOn reports whether a service has an instance on the node that is not listed in fenced.
 func (all Services) anyUnfencedOn(node string, fenced []string) bool {
 	return all.any(func(s *Service) bool {
-		return slices.ContainsFunc(s.Seen.Instances(), func(i *inventory.Instance) bool { return i.Node == node && !slices.Contains(fenced, i.Name) })
+		return slices.ContainsFunc(s.Observed.Instances(), func(i *inventory.Instance) bool { return i.Node == node && !slices.Contains(fenced, i.Name) })
 	})
 }
 
 // withoutCopies returns a copy of the services that omits the instances on the nodes of the given copies.
-func (all Services) withoutCopies(copies []Copy) Services {
+func (all Services) withoutCopies(copies []StrandedCopy) Services {
 	rest := Services{}
 	for name, s := range all {
 		service := *s
-		service.Seen.Replicas = map[string]*inventory.Replica{}
-		for key, replica := range s.Seen.Replicas {
+		service.Observed.Replicas = map[string]*inventory.Replica{}
+		for key, replica := range s.Observed.Replicas {
 			staying := slices.DeleteFunc(replica.Instances(), func(i *inventory.Instance) bool {
-				return slices.ContainsFunc(copies, func(c Copy) bool { return c.Node == i.Node })
+				return slices.ContainsFunc(copies, func(c StrandedCopy) bool { return c.Node == i.Node })
 			})
 			switch {
 			case len(staying) == len(replica.Instances()) && len(copies) > 0:
 				// An abandoned node may hold the commit of an interrupted rollout, so that rollout counts as not committed.
-				service.Seen.Replicas[key] = s.Seen.WithoutCommit(replica)
+				service.Observed.Replicas[key] = s.Observed.WithoutCommit(replica)
 			case len(staying) == len(replica.Instances()):
-				service.Seen.Replicas[key] = replica
+				service.Observed.Replicas[key] = replica
 			case len(staying) > 0:
-				service.Seen.Replicas[key] = inventory.Arrange(staying) // build the replica from its remaining instances
+				service.Observed.Replicas[key] = inventory.Arrange(staying) // build the replica from its remaining instances
 			}
 		}
 		rest[name] = &service
@@ -135,19 +135,19 @@ func (all Services) withoutCopies(copies []Copy) Services {
 	return rest
 }
 
-// classifyCopies decides for each Copy whether the change abandons it, retires it, or is blocked by it (p.Outage). A node is only abandoned if no replica
+// classifyCopies decides for each StrandedCopy whether the change abandons it, retires it, or is blocked by it (p.Outage). A node is only abandoned if no replica
 // is placed there.
 func (p *planner) classifyCopies() {
 	for _, nodeCopy := range p.cluster.Copies {
 		switch needed := p.placement.ServicesOn(nodeCopy.Node); {
-		case nodeCopy.Recorded && !p.cluster.IsOffline(nodeCopy.Node): // abandoned earlier, and the node is back or was removed
+		case nodeCopy.WasAbandoned && !p.cluster.IsOffline(nodeCopy.Node): // abandoned earlier, and the node is back or was removed
 			p.copiesToRetire = append(p.copiesToRetire, nodeCopy)
-		case nodeCopy.Recorded: // abandoned earlier, and still offline
+		case nodeCopy.WasAbandoned: // abandoned earlier, and still offline
 			p.abandonedNames = append(p.abandonedNames, nodeCopy.Instances...)
 		case len(needed) > 0 || p.priorState == nil: // replicas are placed there, or the stack is new
 			p.Outage = &Outage{Node: nodeCopy.Node, Offline: p.cluster.IsOffline(nodeCopy.Node), Services: needed, Pinned: p.Node != ""}
-			p.Outage.Drained = slices.Contains(p.Drained, nodeCopy.Node)
-			p.Outage.HasData = nodeCopy.Node == p.placement.Data && p.cluster.Data == nodeCopy.Node
+			p.Outage.Drained = slices.Contains(p.DrainNodes, nodeCopy.Node)
+			p.Outage.HasData = nodeCopy.Node == p.placement.Data && p.cluster.DataNode == nodeCopy.Node
 			if p.Outage.Drained {
 				p.Outage.Obstacle = p.whyCannotDrain(nodeCopy)
 			}
@@ -161,8 +161,8 @@ func (p *planner) classifyCopies() {
 	}
 }
 
-func recordsOf(copies []Copy) []inventory.Abandoned {
-	return mapSlice(copies, func(c Copy) inventory.Abandoned { return c.Abandoned })
+func recordsOf(copies []StrandedCopy) []inventory.Abandoned {
+	return mapSlice(copies, func(c StrandedCopy) inventory.Abandoned { return c.Abandoned })
 }
 
 // cleanupText describes the leftovers of earlier applies that the change cleans up, or returns "" if there are none.
@@ -170,7 +170,7 @@ func (c Change) cleanupText() string {
 	switch {
 	case len(c.copiesToRetire) > 0:
 		return "the abandoned copy on " + c.copiesToRetire[0].Node
-	case c.priorState != nil && c.cluster != nil && c.cluster.Unsettled:
+	case c.priorState != nil && c.cluster != nil && c.cluster.HasUnfinishedMove:
 		return "the volumes of an interrupted move"
 	}
 	return ""
@@ -189,14 +189,14 @@ func (c Change) copyWarnings() (all app.Warnings) {
 	for _, nodeCopy := range c.copiesToRetire {
 		text := fmt.Sprintf("node %s is back. This apply deletes the instances that were given up there, and keeps their volumes under other names.",
 			nodeCopy.Node)
-		if nodeCopy.Running {
+		if nodeCopy.StillRuns {
 			text += " They STILL RUN, because the node was only cut off. Clients that reach them write to the old data, so apply now."
 		}
 		if !nodeCopy.Idles && c.cluster.node(nodeCopy.Node).Status == app.NodeEvacuated {
 			text += " Apply before you run `incus cluster restore`, which would fail on them."
 		}
 		isInCluster := c.cluster.node(nodeCopy.Node).Architecture != "" // a removed node has only a name and a status
-		if nodeCopy.Recorded && len(nodeCopy.Instances)+len(nodeCopy.Volumes) > 0 && isInCluster {
+		if nodeCopy.WasAbandoned && len(nodeCopy.Instances)+len(nodeCopy.Volumes) > 0 && isInCluster {
 			all = append(all, app.Warning{Title: "Old copy is deleted", Text: text})
 		}
 	}
@@ -204,7 +204,7 @@ func (c Change) copyWarnings() (all app.Warnings) {
 }
 
 // contents lists the instances of the copy for a message, or its volumes if it has no instances.
-func (c Copy) contents() string {
+func (c StrandedCopy) contents() string {
 	if len(c.Instances) == 0 {
 		return "the volumes " + inventory.Joined(c.Volumes)
 	}

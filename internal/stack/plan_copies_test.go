@@ -24,9 +24,9 @@ func TestWhichCopyOnAnotherNodeIsGivenUp(t *testing.T) {
 		{what: "its node is evacuated", m2: "evacuated", placedOn: "m1", want: "deleted"},
 		{what: "its node is no longer a member", m2: "no member", placedOn: "m1", want: "abandoned"},
 	} {
-		found := Copy{Abandoned: inventory.Abandoned{Node: "m2", Instances: []string{"shop-db"}}, Recorded: c.recorded}
+		found := StrandedCopy{Abandoned: inventory.Abandoned{Node: "m2", Instances: []string{"shop-db"}}, WasAbandoned: c.recorded}
 		change := &planner{}
-		change.cluster = &Cluster{Nodes: []placement.Node{{Name: "m2", Status: app.NodeStatus(c.m2)}}, Copies: []Copy{found}}
+		change.cluster = &Cluster{Nodes: []placement.Node{{Name: "m2", Status: app.NodeStatus(c.m2)}}, Copies: []StrandedCopy{found}}
 		change.placement.Replicas = map[string]map[string]string{"db": {"0": c.placedOn}}
 		if !c.isNew {
 			change.priorState = &Prior{}
@@ -56,7 +56,7 @@ func TestWhenAnOutageAdvisesARestore(t *testing.T) {
 	} {
 		change := &planner{}
 		change.priorState = &Prior{}
-		change.cluster = &Cluster{Data: c.volumesOn, Nodes: []placement.Node{{Name: "m2", Status: app.NodeOffline}}, Copies: copyOn("m2")}
+		change.cluster = &Cluster{DataNode: c.volumesOn, Nodes: []placement.Node{{Name: "m2", Status: app.NodeOffline}}, Copies: copyOn("m2")}
 		change.placement = placement.Placement{Data: c.dataPlacedOn, Replicas: map[string]map[string]string{"web": {"0": "m2"}}}
 
 		change.classifyCopies()
@@ -71,8 +71,8 @@ func TestOutageSaysWhyADrainLeavesTheStackOnItsNode(t *testing.T) {
 	for drained, want := range map[string]string{"m1": `drain_nodes = ["m2"]`, "m2": "the data of an evacuated node is not given up"} {
 		change := &planner{}
 		change.priorState = &Prior{}
-		change.Drained = []string{drained}
-		change.cluster = &Cluster{Data: "m2", Nodes: []placement.Node{{Name: "m2", Status: app.NodeOffline, Evacuated: true}}, Copies: copyOn("m2")}
+		change.DrainNodes = []string{drained}
+		change.cluster = &Cluster{DataNode: "m2", Nodes: []placement.Node{{Name: "m2", Status: app.NodeOffline, Evacuated: true}}, Copies: copyOn("m2")}
 		change.placement = placement.Placement{Data: "m2", Replicas: map[string]map[string]string{"db": {"0": "m2"}}}
 
 		change.classifyCopies()
@@ -84,19 +84,19 @@ func TestOutageSaysWhyADrainLeavesTheStackOnItsNode(t *testing.T) {
 }
 
 func TestWhenTheDataOfAStackMoves(t *testing.T) {
-	lost := func(node string) []Copy { return []Copy{{Abandoned: inventory.Abandoned{Node: node}}} }
+	lost := func(node string) []StrandedCopy { return []StrandedCopy{{Abandoned: inventory.Abandoned{Node: node}}} }
 	for _, c := range []struct {
 		what     string
 		cluster  *Cluster
-		abandons []Copy
+		abandons []StrandedCopy
 		moves    bool
 	}{
 		{"on a single server", nil, nil, false},
 		{"without local volumes", &Cluster{}, nil, false},
-		{"on their node", &Cluster{Data: "m1"}, nil, false},
-		{"on another node", &Cluster{Data: "m2"}, nil, true},
-		{"on a node that is given up", &Cluster{Data: "m2"}, lost("m2"), false},
-		{"while a third node is given up", &Cluster{Data: "m2"}, lost("m3"), true},
+		{"on their node", &Cluster{DataNode: "m1"}, nil, false},
+		{"on another node", &Cluster{DataNode: "m2"}, nil, true},
+		{"on a node that is given up", &Cluster{DataNode: "m2"}, lost("m2"), false},
+		{"while a third node is given up", &Cluster{DataNode: "m2"}, lost("m3"), true},
 	} {
 		change := Change{appBuilder: appBuilder{cluster: c.cluster, placement: placement.Placement{Data: "m1"}}, copiesToAbandon: c.abandons}
 		if got := change.movesData(); got != c.moves {

@@ -13,11 +13,11 @@ import (
 
 // canLeave reports whether the stack can continue without its instances on the node.
 func (b appBuilder) canLeave(node string) bool {
-	index := slices.IndexFunc(b.cluster.Copies, func(found Copy) bool { return found.Node == node })
+	index := slices.IndexFunc(b.cluster.Copies, func(found StrandedCopy) bool { return found.Node == node })
 	if index >= 0 {
 		found := b.cluster.Copies[index]
 		// found holds the stack's instances on the unavailable node. They were abandoned earlier, the node is only evacuated, or abandoning them is safe.
-		return found.Recorded || !b.cluster.IsOffline(node) || b.whyCannotAbandon(found) == ""
+		return found.WasAbandoned || !b.cluster.IsOffline(node) || b.whyCannotAbandon(found) == ""
 	}
 
 	hasInstances := b.existingServices.any(func(s *Service) bool { return slices.Contains(s.Nodes(), node) })
@@ -33,8 +33,8 @@ func (p *planner) findLostNodes() (nodes []string) {
 	drained, _ := p.withPlacement(p.currentImage) // the caller reports the error
 
 	for _, nodeCopy := range p.cluster.Copies {
-		leaves := slices.Contains(p.Drained, nodeCopy.Node) && drained.takesReplicaOff(nodeCopy.Node)
-		if p.cluster.IsOffline(nodeCopy.Node) && p.canLeave(nodeCopy.Node) && (nodeCopy.Recorded || p.priorState.Edited || leaves) {
+		leaves := slices.Contains(p.DrainNodes, nodeCopy.Node) && drained.takesReplicaOff(nodeCopy.Node)
+		if p.cluster.IsOffline(nodeCopy.Node) && p.canLeave(nodeCopy.Node) && (nodeCopy.WasAbandoned || p.priorState.Edited || leaves) {
 			nodes = append(nodes, nodeCopy.Node)
 		}
 	}
@@ -44,7 +44,7 @@ func (p *planner) findLostNodes() (nodes []string) {
 // takesReplicaOff reports whether the placement removes an existing replica from the node.
 func (b appBuilder) takesReplicaOff(node string) bool {
 	return b.existingServices.any(func(s *Service) bool {
-		for key, replica := range s.Seen.Replicas {
+		for key, replica := range s.Observed.Replicas {
 			if replica.Active != nil && replica.Active.Node == node && b.placement.Replicas[s.Name][key] != node {
 				return true
 			}
@@ -55,7 +55,7 @@ func (b appBuilder) takesReplicaOff(node string) bool {
 
 // warnOfStuckServices warns about services that cannot leave a drained or lost node.
 func (p *planner) warnOfStuckServices() {
-	for _, node := range p.Drained {
+	for _, node := range p.DrainNodes {
 		for _, name := range p.placement.ServicesOn(node) {
 			if p.cluster.node(node).Online() && !p.Overrides[name].Stopped {
 				p.Warnings.Addf(plan.StaysOnDrained, "service %s stays on node %s, because %s. It is down while that node is.", name, node, p.whyStays(name))
@@ -92,7 +92,7 @@ func (p *planner) whyStays(name string) string {
 func (c Change) waitingServices() Services {
 	all := Services{}
 	for _, s := range c.Services {
-		if !s.Removed() && s.existing != nil && !s.StaysStopped() && s.Waits() {
+		if !s.Removed() && s.existing != nil && !s.StaysStopped() && s.WaitsForNode() {
 			all[s.Want.App.Name] = s.existing
 		}
 	}
@@ -106,7 +106,7 @@ func (c Change) onlyChangesNodes(s ServiceChange) bool {
 		return false
 	}
 
-	hasSameConfig := s.keepsImage() && maps.Equal(s.existing.Keys, shortDigests(s.compose.Keys)) && s.existing.Bridge == c.bridges[s.Want.App.Name]
+	hasSameConfig := s.keepsImage() && maps.Equal(s.existing.KeyDigests, shortDigests(s.compose.Keys)) && s.existing.Bridge == c.bridges[s.Want.App.Name]
 	hasOtherReason := slices.ContainsFunc(s.Plan.Tasks, func(t plan.Task) bool { return t.Action == plan.Replace && !t.OnlyMoves })
 	isFreeToMove := !s.hasData() || s.hasPortableData()
 	return hasSameConfig && !hasOtherReason && isFreeToMove && !s.restartsDependents() && !s.observed().Halted()

@@ -23,7 +23,7 @@ func (p *planner) followTags() {
 		return
 	}
 
-	changesAnyway := p.GetsInstances()
+	changesAnyway := p.GetsNewInstances()
 	for _, tag := range p.Follow.Decide(p.followedTags(), p.whyHeld) {
 		p.Warnings.Add(tag.AgeWarnings...) // warnings about builds that are even newer than tag.Latest
 		if !tag.Moved() {
@@ -54,7 +54,7 @@ func (s ServiceChange) runsImage(image string) bool {
 // followedTags returns the tag records of the images that are in use, keyed by image.
 func (c Change) followedTags() map[string]follow.Record {
 	all := map[string]follow.Record{}
-	for image, record := range c.privateState.Tags {
+	for image, record := range c.privateState.ImageTags {
 		if slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.runsImage(image) }) {
 			all[image] = *record
 		}
@@ -66,7 +66,7 @@ func (c Change) followedTags() map[string]follow.Record {
 func (p *planner) keepVersions() {
 	p.Overrides = maps.Clone(p.Overrides)
 	for n, s := range p.Services {
-		record := p.privateState.Tags[s.Want.App.Image]
+		record := p.privateState.ImageTags[s.Want.App.Image]
 		override := p.Overrides[s.Name]
 		if record == nil || !s.keepsImage() || !record.IsOtherVersion(override.Version) {
 			continue
@@ -131,17 +131,17 @@ func (c Change) joinsOtherStacks(s ServiceChange) bool {
 
 // RecordApply updates the private state after an apply of c. It records the builds that failed, so that they are not installed again, and, if
 // committed is set, the builds that now run. err is the result of the apply, and RecordApply may add to its message.
-func (m *Memory) RecordApply(ctx context.Context, c Change, committed bool, err error) {
-	m.Tags = maps.Clone(m.Tags)
-	for image, record := range m.Tags {
-		m.Tags[image] = new(*record) // copy the record, because c still refers to the original
+func (m *PrivateState) RecordApply(ctx context.Context, c Change, committed bool, err error) {
+	m.ImageTags = maps.Clone(m.ImageTags)
+	for image, record := range m.ImageTags {
+		m.ImageTags[image] = new(*record) // copy the record, because c still refers to the original
 		if c.followsTags() {
-			m.Tags[image].ApplyRetry(c.Follow.Retry) // lets the user ask for another attempt with a rejected build
+			m.ImageTags[image].ApplyRetry(c.Follow.Retry) // lets the user ask for another attempt with a rejected build
 		}
 	}
 
 	for _, s := range c.Services {
-		if record := m.Tags[s.Want.App.Image]; s.movedTag != nil && !record.Rejects(s.Want.Expected.Digest) {
+		if record := m.ImageTags[s.Want.App.Image]; s.movedTag != nil && !record.Rejects(s.Want.Expected.Digest) {
 			c.Follow.RejectFailed(ctx, err, record, s.Want)
 		}
 	}
@@ -151,24 +151,24 @@ func (m *Memory) RecordApply(ctx context.Context, c Change, committed bool, err 
 
 	for _, s := range c.Services {
 		if s.movedTag != nil {
-			m.Tags[s.Want.App.Image].Advance(s.movedTag.Latest)
+			m.ImageTags[s.Want.App.Image].Advance(s.movedTag.Latest)
 		}
 	}
 	m.rejectRevertedBuilds(c)
 	m.Services = c.waitingServices() // all other services can be read from the server
 	if !c.FollowTags {
-		m.Tags = nil
+		m.ImageTags = nil
 	}
 }
 
 // rejectRevertedBuilds marks the builds that ran before a return to a restore point as rejected, so that following the tag does not install them again.
-func (m *Memory) rejectRevertedBuilds(c Change) {
+func (m *PrivateState) rejectRevertedBuilds(c Change) {
 	if !c.usesRestorePoint() {
 		return
 	}
 
 	for _, s := range c.privateState.Services {
-		record, i := m.Tags[s.Image], s.Seen.First()
+		record, i := m.ImageTags[s.Image], s.Observed.First()
 		if record != nil && i != nil && i.Tags.Digest != "" {
 			record.Reject(i.Tags.Digest, c.Follow.Retry)
 		}

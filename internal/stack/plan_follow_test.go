@@ -58,10 +58,10 @@ func TestWhichMovedTagIsFollowed(t *testing.T) {
 		record := &follow.Record{Running: follow.Build{Digest: "sha256:a", Version: "1.0.0"}, Latest: follow.Build{Digest: "sha256:b", Version: "1.0.1"}}
 		c.tag(record)
 		if c.database != "" {
-			known.Services["shop-web"].Facts.Database = version.Database{Software: "MariaDB", Version: c.database}
+			known.Services["shop-web"].ImageInfo.Database = version.Database{Software: "MariaDB", Version: c.database}
 			record.Latest.Database = &version.Database{Software: "MariaDB", Version: "11.8.2"}
 		}
-		known.Tags = map[string]*follow.Record{known.Services["shop-web"].Image: record}
+		known.ImageTags = map[string]*follow.Record{known.Services["shop-web"].Image: record}
 
 		change := draftOf(t, cmp.Or(c.edited, c.file), follows, c.argument).Plan(&Prior{Applied: true}, known)
 
@@ -102,9 +102,9 @@ func TestWhenAMovedTagUpgradesPostgreSQL(t *testing.T) {
 		})
 		known := applied(draft)
 		db := known.Services["shop-db"]
-		db.Facts = postgres(c.data)
+		db.ImageInfo = postgres(c.data)
 		latest := follow.Build{Digest: "sha256:b", Version: c.to, Database: new(postgres("18").Database)}
-		known.Tags = map[string]*follow.Record{db.Image: {Running: follow.Build{Digest: "sha256:a", Version: c.from}, Latest: latest}}
+		known.ImageTags = map[string]*follow.Record{db.Image: {Running: follow.Build{Digest: "sha256:a", Version: c.from}, Latest: latest}}
 
 		change := draft.Plan(&Prior{Applied: true}, known)
 

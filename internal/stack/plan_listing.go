@@ -44,7 +44,7 @@ func (s ServiceChange) hasOutdatedListing() bool {
 	if s.existing == nil {
 		return false
 	}
-	wanted := listing.Digest(s.compose.ListingWith(s.existing.Facts).Text())
+	wanted := listing.Digest(s.compose.ListingWith(s.existing.ImageInfo).Text())
 	return slices.ContainsFunc(s.existing.Listings, func(digest string) bool { return digest != wanted })
 }
 
@@ -58,7 +58,7 @@ func (f facts) closeRoutes(wants []plan.Request) app.Warnings {
 		u.After, _ = listing.Parse(wants[n].Listing)
 		u.KeepsAddress = slices.ContainsFunc(s.Plan.Tasks, func(t plan.Task) bool { return t.Steps.Has(plan.SuspendOld) })
 		if now := f.services[s.Name].current; now != nil && len(now.Listings) > 0 { // the project has a socket
-			for _, i := range now.Seen.Instances() {
+			for _, i := range now.Observed.Instances() {
 				if l, isKnown := listing.Of(i.Config); isKnown && !l.Hidden {
 					u.Before = append(u.Before, l)
 				}

@@ -109,7 +109,7 @@ func (b appBuilder) hasSpareAddresses(s compose.Service) bool {
 		return false
 	}
 	// Incus changes no network while a node is offline, so a service then only keeps the spare addresses that it already has.
-	return !b.hasOfflineNode() || cmp.Or(b.existingServices[s.App.Name], &Service{}).Spare
+	return !b.hasOfflineNode() || cmp.Or(b.existingServices[s.App.Name], &Service{}).HasSpareIPs
 }
 
 // networkMember describes the recorded service as a member of its bridge, including its DNS names. first is the name of the service's first instance.
@@ -201,8 +201,8 @@ func (r *record) addresses(seen inventory.App) map[string]netip.Addr {
 // Layout returns the network layout that the existing instances need.
 func (all Services) Layout() (l network.Layout) {
 	for _, s := range all.Sorted() {
-		if i := s.Seen.First(); i != nil && s.record != nil {
-			l = append(l, s.record.networkMember(i.Name, s.Seen))
+		if i := s.Observed.First(); i != nil && s.record != nil {
+			l = append(l, s.record.networkMember(i.Name, s.Observed))
 		}
 	}
 	return l

@@ -53,14 +53,14 @@ func (b appBuilder) shouldSpanCluster() bool {
 	if b.Node == "" {
 		return true
 	}
-	hasSpanned := b.existingServices.any(func(s *Service) bool { return s.Spans })
+	hasSpanned := b.existingServices.any(func(s *Service) bool { return s.SpansCluster })
 	return hasSpanned && b.hasOfflineNode()
 }
 
 // prefersFixedAddresses reports whether a stack on a single node uses fixed addresses. With fixed addresses, DNS names keep resolving while an instance
 // is stopped, and a failover requires them. On a cluster, a stack only switches to them while all nodes are online.
 func (b appBuilder) prefersFixedAddresses() bool {
-	if b.existingServices.any(func(s *Service) bool { return s.Addressed }) {
+	if b.existingServices.any(func(s *Service) bool { return s.HasFixedAddresses }) {
 		return true
 	}
 
@@ -71,8 +71,8 @@ func (b appBuilder) prefersFixedAddresses() bool {
 
 // placementInput describes the stack for package placement.
 func (b appBuilder) placementInput(imageOf func(compose.Service) compose.Image) (placement.Stack, error) {
-	input := placement.Stack{Nodes: b.cluster.Nodes, Pinned: b.Node, Data: b.cluster.Data, Lost: b.lostNodes}
-	input.Drained = slices.DeleteFunc(slices.Clone(b.Drained), func(node string) bool { return !b.canLeave(node) })
+	input := placement.Stack{Nodes: b.cluster.Nodes, Pinned: b.Node, Data: b.cluster.DataNode, Lost: b.lostNodes}
+	input.Drained = slices.DeleteFunc(slices.Clone(b.DrainNodes), func(node string) bool { return !b.canLeave(node) })
 	input.Restores = b.RestoresBackup || b.StartsEmpty
 
 	for _, s := range b.Project.Services {
@@ -93,7 +93,7 @@ func (b appBuilder) placementOf(s compose.Service, image compose.Image) placemen
 		return p
 	}
 
-	for key, replica := range before.Seen.Replicas {
+	for key, replica := range before.Observed.Replicas {
 		if replica.Active != nil {
 			p.Present[key] = replica.Active.Node
 		}
@@ -113,13 +113,13 @@ func (b appBuilder) placementOf(s compose.Service, image compose.Image) placemen
 
 // mayRebalance reports whether replicas may move just to be spread more evenly. That is only allowed if it causes no additional downtime.
 func (b appBuilder) mayRebalance(s compose.Service, before *Service) bool {
-	isReplacedAnyway := !before.Spans || !maps.Equal(before.Keys, shortDigests(s.Keys))
+	isReplacedAnyway := !before.SpansCluster || !maps.Equal(before.KeyDigests, shortDigests(s.Keys))
 	if isReplacedAnyway {
 		return true
 	}
 
-	keepsRunning := !b.Overrides[s.Name].Stopped && s.Ends == ""      // neither stopped nor a job that exits
-	startsBesideOld := before.Spare && len(b.nodeResourcesOf(s)) == 0 // a second instance gets an address, and needs nothing from the old node
+	keepsRunning := !b.Overrides[s.Name].Stopped && s.Ends == ""            // neither stopped nor a job that exits
+	startsBesideOld := before.HasSpareIPs && len(b.nodeResourcesOf(s)) == 0 // a second instance gets an address, and needs nothing from the old node
 	restartsOthers := s.Followed
 	return keepsRunning && startsBesideOld && !restartsOthers
 }
@@ -185,10 +185,10 @@ func (b appBuilder) OnCluster() bool { return b.cluster != nil }
 
 // movesData reports whether the stack's local volumes move to another node. Volumes on an abandoned node do not move.
 func (c Change) movesData() bool {
-	if c.cluster == nil || c.cluster.Data == "" {
+	if c.cluster == nil || c.cluster.DataNode == "" {
 		return false
 	}
 
-	isGivenUp := slices.ContainsFunc(c.copiesToAbandon, func(found Copy) bool { return found.Node == c.cluster.Data })
-	return c.cluster.Data != c.placement.Data && !isGivenUp
+	isGivenUp := slices.ContainsFunc(c.copiesToAbandon, func(found StrandedCopy) bool { return found.Node == c.cluster.DataNode })
+	return c.cluster.DataNode != c.placement.Data && !isGivenUp
 }

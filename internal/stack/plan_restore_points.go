@@ -12,17 +12,17 @@ import (
 
 // RecordSpace records in m.Room which kinds of apply would delete none of the given restore points, if keep points are retained. After an interrupted
 // apply it records none, because finishing that apply may create or delete any restore point.
-func (m *Memory) RecordSpace(points []restore.Point, keep int) {
-	m.Room = restore.RetentionRoom{}
+func (m *PrivateState) RecordSpace(points []restore.Point, keep int) {
+	m.RoomForPoint = restore.RetentionRoom{}
 	if !m.Services.wasInterrupted() {
-		m.Room = restore.RetentionRoomFor(points, keep)
+		m.RoomForPoint = restore.RetentionRoomFor(points, keep)
 	}
 }
 
-// NewPoints returns the number of restore points that the change adds. known is false if the change may also delete one, or if the outcome cannot be
+// NewRestorePoints returns the number of restore points that the change adds. known is false if the change may also delete one, or if the outcome cannot be
 // predicted.
-func (c Change) NewPoints() (count int, known bool) {
-	room := c.privateState.Room // each field is true if that kind of apply deletes no restore point
+func (c Change) NewRestorePoints() (count int, known bool) {
+	room := c.privateState.RoomForPoint // each field is true if that kind of apply deletes no restore point
 	getsImage := func(s ServiceChange) bool { return s.Plan.Has(plan.Replace) && !s.keepsImage() }
 	switch {
 	case c.usesRestorePoint(), c.movesData(), len(c.copiesToAbandon)+len(c.copiesToRetire) > 0, !c.keepsVolumes():

@@ -29,7 +29,7 @@ func (s ServiceChange) whyCannotRoll() string {
 	switch {
 	case s.observed().First() == nil:
 		return "it has no instance yet"
-	case !s.existing.Pooled: // its DNS names point to one instance, not to whichever replicas serve
+	case !s.existing.HasPooledDNS: // its DNS names point to one instance, not to whichever replicas serve
 		return "this update first gives it the names for that"
 	case !s.Plan.Has(plan.Replace):
 		return ""

@@ -53,7 +53,7 @@ func (s ServiceChange) changesMounts() bool {
 
 	now := shortDigests(s.compose.Keys)
 	return len(s.Want.App.Volumes) > 0 &&
-		slices.ContainsFunc([]string{"files", "volumes", "modes", "adopt_folders"}, func(key string) bool { return now[key] != s.existing.Keys[key] })
+		slices.ContainsFunc([]string{"files", "volumes", "modes", "adopt_folders"}, func(key string) bool { return now[key] != s.existing.KeyDigests[key] })
 }
 
 // mayChangeIDMapping reports whether the service's volumes may need different settings for mapping user IDs. Incus only changes those while no instance uses

@@ -31,7 +31,7 @@ func (b appBuilder) withStorageChoices(imageOf func(compose.Service) compose.Ima
 	}
 
 	users := mapSlice(b.Project.Services, func(s compose.Service) volumeUser { return b.volumeUser(s, imageOf(s)) })
-	b.storageChoices = chooseStorage(users, b.Storage)
+	b.storageChoices = chooseStorage(users, b.VolumeSettings)
 	if len(b.sharedFolders()) > 0 {
 		b.Backup = b.Backup.WithShared(b.sharedRoot())
 	}
@@ -121,7 +121,7 @@ func (b appBuilder) keyOfShared(v launcher.SharedVolume) string {
 
 // changesSharedFolders reports whether the service mounts different folders in shared storage after the change.
 func (s ServiceChange) changesSharedFolders() bool {
-	return !slices.Equal(s.existing.Shared, s.Want.App.Container.Options.SharedFolders())
+	return !slices.Equal(s.existing.SharedFolders, s.Want.App.Container.Options.SharedFolders())
 }
 
 // hasPortableData reports whether the service can move to another node together with its data: all of the data is in shared storage, and a second
@@ -129,7 +129,7 @@ func (s ServiceChange) changesSharedFolders() bool {
 func (s ServiceChange) hasPortableData() bool {
 	isElsewhere := func(p location) bool { return !p.inSharedStorage && !p.volume.ReadOnly }
 	onlyShared := len(s.Want.App.Volumes) == 0 && !slices.ContainsFunc(mountsOf(s.Want.App), isElsewhere)
-	return onlyShared && len(s.existing.Shared) > 0 && s.canShareMounts
+	return onlyShared && len(s.existing.SharedFolders) > 0 && s.canShareMounts
 }
 
 // localVolumeSnippet returns the Terraform snippet that keeps a volume out of shared storage, for use in messages.

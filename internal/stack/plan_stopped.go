@@ -37,8 +37,8 @@ func (s ServiceChange) NeedsStop() bool {
 	return slices.ContainsFunc(s.observed().Instances(), func(i *inventory.Instance) bool { return i.Running() || (!i.Halted && !s.existing.Ended) })
 }
 
-// HasWaiting reports whether any stopped service has deferred changes, so that its instances differ from the Compose files after the apply.
-func (c Change) HasWaiting() bool {
+// HasDeferredChanges reports whether any stopped service has deferred changes, so that its instances differ from the Compose files after the apply.
+func (c Change) HasDeferredChanges() bool {
 	return slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.stopMode == stoppedWithPendingChanges })
 }
 
@@ -53,7 +53,7 @@ func (c Change) applyStopped(s ServiceChange) ServiceChange {
 	}
 
 	s.stopMode = stoppedUnchanged
-	if s.changesReplicas() || !maps.Equal(s.existing.Keys, shortDigests(s.compose.Keys)) {
+	if s.changesReplicas() || !maps.Equal(s.existing.KeyDigests, shortDigests(s.compose.Keys)) {
 		s.stopMode = stoppedWithPendingChanges
 	}
 	s.Want.Stopped = true

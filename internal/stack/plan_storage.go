@@ -53,13 +53,13 @@ func chooseStorage(users []volumeUser, storage map[string]Storage) map[string]st
 // whyLocal returns the reason why the volume must be local regardless of where its services run, or "" if it may be shared.
 func (u volumeUser) whyLocal(v renderer.CommonVolume, s Storage) string {
 	switch {
-	case s.Local != "": // the user's own reason
-		return s.Local
+	case s.LocalReason != "": // the user's own reason
+		return s.LocalReason
 	case u.isDatabase:
 		return u.name + " is a database"
 	case s.Pool != "", s.Size != "":
 		return "it has a pool or a size"
-	case s.From != "", v.Folder != "": // import_from, or an adopted folder
+	case s.ImportFrom != "", v.Folder != "": // import_from, or an adopted folder
 		return "it is imported"
 	case len(v.Files) > 0:
 		return "it gets the files beside the Compose file"

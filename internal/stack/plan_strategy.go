@@ -28,7 +28,7 @@ func (c Change) chooseStrategy() Strategy {
 	}
 
 	// Removing a service also counts as a change in place.
-	if !c.GetsInstances() {
+	if !c.GetsNewInstances() {
 		return Strategy{plan.StackInPlace, "no service gets a new instance"}
 	}
 
@@ -90,7 +90,7 @@ func (c Change) needsNoRestart(s ServiceChange) bool {
 	}
 
 	keepsServing := s.movesWithoutDowntime || (!s.Plan.Has(plan.Replace, plan.Start) && (c.onlyChangesNodes(s) || !s.changesReplicas()))
-	hasSameConfig := maps.Equal(s.existing.Keys, shortDigests(s.compose.Keys))
+	hasSameConfig := maps.Equal(s.existing.KeyDigests, shortDigests(s.compose.Keys))
 	// A service also restarts if it asks to after the update of another one (Follows), or if its network is set up inside the container (Special).
 	return keepsServing && hasSameConfig && !s.compose.Follows && !s.Want.App.Container.Options.Network.NeedsSetup()
 }
@@ -99,7 +99,7 @@ func (c Change) needsNoRestart(s ServiceChange) bool {
 // power cut, which PostgreSQL is designed to survive (except for unlogged tables, for which the read step checks later). Other
 // programs may only save their data when they stop. The update must also need nothing else from the volumes.
 func (c Change) mayBeFrozen(s ServiceChange) bool {
-	survivesPowerCut := s.compose.Database && s.existing.Facts.IsPostgreSQL()
+	survivesPowerCut := s.compose.Database && s.existing.ImageInfo.IsPostgreSQL()
 	sharesVolume := slices.ContainsFunc(c.Services, func(other ServiceChange) bool { return other.Name != s.Name && s.sharesVolumeWith(other) })
 	hasOneRunningReplica := len(s.Plan.Tasks) == 1 && !s.IsStopped()
 	return survivesPowerCut && hasOneRunningReplica && !s.writesOutsideVolumes() && !sharesVolume && !c.movesData()

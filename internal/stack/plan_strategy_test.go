@@ -25,7 +25,7 @@ type anUpdate struct {
 	from, to string // the edit of the file; without one, ZONE of clock changes
 	both     func(*Arguments)
 	after    func(*Arguments)
-	known    func(*Memory) // what else the refresh has found
+	known    func(*PrivateState) // what else the refresh has found
 	draft    func(*Draft)
 	prior    *Prior // without one, that of an ordinary apply
 	want     string // the strategy, and the services that stop
@@ -61,13 +61,13 @@ func (u anUpdate) plan(t *testing.T) Change {
 	return draft.Plan(cmp.Or(u.prior, &Prior{Applied: true}), known)
 }
 
-func appliedOnTwoNodes(d *Draft) Memory {
-	cluster := &Cluster{Data: "m1", Nodes: []placement.Node{{Name: "m1", Status: "online"}, {Name: "m2", Status: "online"}}}
-	creation := d.Plan(nil, Memory{Cluster: cluster})
+func appliedOnTwoNodes(d *Draft) PrivateState {
+	cluster := &Cluster{DataNode: "m1", Nodes: []placement.Node{{Name: "m1", Status: "online"}, {Name: "m2", Status: "online"}}}
+	creation := d.Plan(nil, PrivateState{Cluster: cluster})
 	known := foundAfter(creation)
 	known.Cluster = cluster
 	for _, s := range creation.Services {
-		for key, replica := range known.Services[s.Want.App.Name].Seen.Replicas {
+		for key, replica := range known.Services[s.Want.App.Name].Observed.Replicas {
 			replica.Active.Node = s.Want.Spots[key].Node
 		}
 	}
@@ -121,12 +121,12 @@ func ownIDs(a *Arguments) {
 	overrides(Override{Config: map[string]string{"security.idmap.isolated": "true"}})(a)
 }
 
-func instanceOf(service string, change func(*inventory.Instance)) func(*Memory) {
-	return func(m *Memory) { change(m.Services["shop-"+service].Seen.First()) }
+func instanceOf(service string, change func(*inventory.Instance)) func(*PrivateState) {
+	return func(m *PrivateState) { change(m.Services["shop-"+service].Observed.First()) }
 }
 
-func withoutInstances(service string) func(*Memory) {
-	return func(m *Memory) { m.Services["shop-"+service].Seen.Replicas = nil }
+func withoutInstances(service string) func(*PrivateState) {
+	return func(m *PrivateState) { m.Services["shop-"+service].Observed.Replicas = nil }
 }
 
 func halted(i *inventory.Instance) {
@@ -139,11 +139,11 @@ func suspended(i *inventory.Instance) { i.Suspended = true }
 func keepsDBStopped(a *Arguments) { a.Overrides = map[string]Override{"db": {Stopped: true}} }
 
 // onCluster puts all instances on m1, and the local volumes on a node.
-func onCluster(data string) func(*Memory) {
-	return func(m *Memory) {
-		m.Cluster = &Cluster{Data: data, Nodes: []placement.Node{{Name: "m1", Status: "online"}, {Name: "m2", Status: "online"}}}
+func onCluster(data string) func(*PrivateState) {
+	return func(m *PrivateState) {
+		m.Cluster = &Cluster{DataNode: data, Nodes: []placement.Node{{Name: "m1", Status: "online"}, {Name: "m2", Status: "online"}}}
 		for _, s := range m.Services {
-			s.Seen.First().Node = "m1"
+			s.Observed.First().Node = "m1"
 		}
 	}
 }
@@ -152,10 +152,10 @@ func onM1(a *Arguments) { a.Node = "m1" }
 
 func TestWhichServicesStopWithoutARestorePoint(t *testing.T) {
 	const reads = "volumes: [\"db:/data:ro\"]"
-	movedTag := func(m *Memory) {
+	movedTag := func(m *PrivateState) {
 		clock := m.Services["shop-clock"]
-		clock.Seen.First().Tags.Digest = "sha256:a"
-		m.Tags = map[string]*follow.Record{clock.Image: {Running: follow.Build{Digest: "sha256:a"}, Latest: follow.Build{Digest: "sha256:b"}}}
+		clock.Observed.First().Tags.Digest = "sha256:a"
+		m.ImageTags = map[string]*follow.Record{clock.Image: {Running: follow.Build{Digest: "sha256:a"}, Latest: follow.Build{Digest: "sha256:b"}}}
 	}
 	for _, u := range []anUpdate{
 		{what: "no edit", to: "ZONE: a", want: "in-place"},
@@ -185,7 +185,7 @@ func TestWhichServicesStopWithoutARestorePoint(t *testing.T) {
 		{what: "another mount", clock: reads, from: "/data:ro", to: "/other:ro", want: stopsAll},
 		{what: "a volume for other IDs", clock: reads, both: ownIDs, want: stopsAll},
 		{what: "a volume, and a profile that may have other IDs", clock: reads, both: func(a *Arguments) { a.Profiles = []string{"mine"} }, want: stopsAll},
-		{what: "a volume that leaves shared storage", known: func(m *Memory) { m.Services["shop-clock"].Shared = []string{"/mnt/default/shop/data"} },
+		{what: "a volume that leaves shared storage", known: func(m *PrivateState) { m.Services["shop-clock"].SharedFolders = []string{"/mnt/default/shop/data"} },
 			want: stopsAll, because: "service clock needs a change of its volumes"},
 		{what: "a stopped stack", known: instanceOf("db", halted), want: stopsAll},
 		{what: "a return to a restore point", file: onlyClock, after: returns, want: "recreate: clock"},
@@ -209,16 +209,18 @@ const postgresShop = `services:
 volumes: {db: , media: }
 `
 
-func isPostgreSQL(m *Memory) {
-	m.Services["shop-db"].Facts.Database = version.Database{Software: "PostgreSQL", Version: "17"}
+func isPostgreSQL(m *PrivateState) {
+	m.Services["shop-db"].ImageInfo.Database = version.Database{Software: "PostgreSQL", Version: "17"}
 }
 
 func TestWhichServicesKeepRunningBesideARestorePoint(t *testing.T) {
 	with := func(from, to string) string { return strings.Replace(postgresShop, from, to, 1) }
-	also := func(more func(*Memory)) func(*Memory) { return func(m *Memory) { isPostgreSQL(m); more(m) } }
+	also := func(more func(*PrivateState)) func(*PrivateState) {
+		return func(m *PrivateState) { isPostgreSQL(m); more(m) }
+	}
 	withShare := with("media: }", `media: , nas: {driver_opts: {type: nfs, device: ":/nas", o: addr=nas}}}`)
 	hasReturned := func(i *inventory.Instance) { i.Tags.Restored = "shop-g0" }
-	interruptedMove := func(m *Memory) {
+	interruptedMove := func(m *PrivateState) {
 		onCluster("m2")(m)
 		instanceOf("web", suspended)(m)
 	}
@@ -227,7 +229,7 @@ func TestWhichServicesKeepRunningBesideARestorePoint(t *testing.T) {
 		{what: "PostgreSQL and a service without data", want: stopsWeb},
 		{what: "a new service", from: "  clock:", to: "  new: {image: example/new}\n  clock:", want: "recreate: new web"},
 		{what: "a new service that never ends", from: "  clock:", to: "  new: {image: example/new, restart: always}\n  clock:", want: "recreate: new web"},
-		{what: "another database", known: func(*Memory) {}, want: stopsData},
+		{what: "another database", known: func(*PrivateState) {}, want: stopsData},
 		{what: "a client in the image of PostgreSQL", file: with("ports:", "command: [dump-daily], ports:"), want: stopsData},
 		{what: "a PostgreSQL that changes", from: "ports:", to: "environment: {A: a}, ports:", want: stopsData},
 		{what: "a PostgreSQL that shares a volume", clock: "volumes: [\"db:/data:ro\"]", want: stopsAll},
@@ -359,7 +361,7 @@ func TestWhichServicesServeDuringAnUpdate(t *testing.T) {
 
 func TestWhichServicesServeWhileReplicasChangeTheirNodes(t *testing.T) {
 	const twice, global = "deploy: {replicas: 2}", "deploy: {mode: global}"
-	drains := func(node string) func(*Arguments) { return func(a *Arguments) { a.Drained = []string{node} } }
+	drains := func(node string) func(*Arguments) { return func(a *Arguments) { a.DrainNodes = []string{node} } }
 	onM2 := instanceOf("clock", func(i *inventory.Instance) { i.Node = "m2" })
 	withJob := strings.Replace(postgresShop, "  clock:", "  job: {image: example/job, restart: always, user: a}\n  clock:", 1)
 	for _, u := range []anUpdate{
@@ -371,7 +373,7 @@ func TestWhichServicesServeWhileReplicasChangeTheirNodes(t *testing.T) {
 		{what: "two replicas, beside a restore point", clock: twice, from: "web:1", to: "web:2", after: drains("m2"),
 			want: "recreate: clock rolls and serves, db stops, web stops"},
 		{what: "a global service gains a node, beside a restore point", clock: global, from: "web:1", to: "web:2", both: drains("m2"),
-			after: func(a *Arguments) { a.Drained = nil }, want: "recreate: clock serves, db stops, web stops"},
+			after: func(a *Arguments) { a.DrainNodes = nil }, want: "recreate: clock serves, db stops, web stops"},
 		{what: "the data moves, and a service reaches it", clock: twice + ", depends_on: [web]", after: drains("m1"),
 			want: "recreate: clock rolls and serves, db stops, web stops"},
 	} {
@@ -392,7 +394,7 @@ func TestServiceThatOthersWaitForStopsAll(t *testing.T) {
 
 func TestWhichUpdateRolls(t *testing.T) {
 	const writes, reads = startFirst + ", volumes: [db:/data]", startFirst + ", volumes: [\"db:/data:ro\"]"
-	volumeOfImage := func(m *Memory) { m.Services["shop-clock"].Facts.Volumes = []string{"/cache"} }
+	volumeOfImage := func(m *PrivateState) { m.Services["shop-clock"].ImageInfo.Volumes = []string{"/cache"} }
 	withPolicies := strings.ReplaceAll(shop, `:1", `, `:1", restart: "no", `)
 	for _, u := range []anUpdate{
 		{what: "a service that starts first", clock: startFirst, want: "rolling"},
@@ -440,8 +442,8 @@ func TestWhichUpdateRolls(t *testing.T) {
 }
 
 func TestNewStackStopsNothing(t *testing.T) {
-	change := draftOf(t, strings.Replace(shop, "{ZONE: a}", "{ZONE: a}, "+startFirst, 1)).Plan(nil, Memory{})
-	if change.Strategy.Kind != plan.StackCreate || change.GetsInstances() || len(change.Warnings) > 0 {
-		t.Errorf("its strategy is %s; it replaces instances: %t; it warns %v", change.Strategy.Kind, change.GetsInstances(), change.Warnings)
+	change := draftOf(t, strings.Replace(shop, "{ZONE: a}", "{ZONE: a}, "+startFirst, 1)).Plan(nil, PrivateState{})
+	if change.Strategy.Kind != plan.StackCreate || change.GetsNewInstances() || len(change.Warnings) > 0 {
+		t.Errorf("its strategy is %s; it replaces instances: %t; it warns %v", change.Strategy.Kind, change.GetsNewInstances(), change.Warnings)
 	}
 }

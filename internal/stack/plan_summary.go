@@ -120,7 +120,7 @@ func (c Change) describe(s ServiceChange, edited []string) description {
 
 // isScaled reports whether the user has changed the number of replicas of an existing service.
 func (s ServiceChange) isScaled() bool {
-	if s.existing == nil || s.existing.Seen.Empty() || !s.Plan.Has(plan.Create, plan.Remove) {
+	if s.existing == nil || s.existing.Observed.Empty() || !s.Plan.Has(plan.Create, plan.Remove) {
 		return false
 	}
 	keys := s.editedKeys()
@@ -144,7 +144,7 @@ func (s ServiceChange) describeUpdate(edited []string) description {
 	}
 
 	policy := s.Plan.Versions
-	if s.existing.Facts.IsPostgreSQL() {
+	if s.existing.ImageInfo.IsPostgreSQL() {
 		policy = version.PostgreSQL
 	}
 	if tag := s.movedTag; tag != nil {
@@ -166,15 +166,15 @@ func (s ServiceChange) describeUpdate(edited []string) description {
 
 // editedKeys returns the Compose keys and the mounted files of the service that have changed.
 func (s ServiceChange) editedKeys() []string {
-	keys := differingKeys(s.existing.Keys, shortDigests(s.compose.Keys))
-	sources := differingKeys(s.existing.Sources, shortDigests(s.compose.Sources))
-	if len(sources) == 0 || (s.existing.Sources == nil && len(sources) > 1) { // earlier releases stored no digest per file
+	keys := differingKeys(s.existing.KeyDigests, shortDigests(s.compose.Keys))
+	sources := differingKeys(s.existing.SourceDigests, shortDigests(s.compose.Sources))
+	if len(sources) == 0 || (s.existing.SourceDigests == nil && len(sources) > 1) { // earlier releases stored no digest per file
 		sources = []string{"a mounted file"}
 	}
 	if at := slices.Index(keys, "files"); at >= 0 {
 		keys = slices.Replace(keys, at, at+1, sources...)
 	}
-	if s.Want.App.SecretsVersion != s.existing.Secrets {
+	if s.Want.App.SecretsVersion != s.existing.SecretsVersion {
 		keys = append(keys, "secrets_wo_version")
 	}
 	return keys

@@ -16,7 +16,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// Terraform plans twice, and a plan with unknown values does so on one Memory.
+// Terraform plans twice, and a plan with unknown values does so on one PrivateState.
 func TestPlanningAndInspectingChangeNoneOfTheirInputs(t *testing.T) {
 	follows := func(a *Arguments) {
 		a.FollowTags = true
@@ -24,7 +24,7 @@ func TestPlanningAndInspectingChangeNoneOfTheirInputs(t *testing.T) {
 	}
 	known := applied(draftOf(t, shop, follows))
 	rejected := &follow.Rejection{Build: follow.Build{Digest: "sha256:b"}}
-	known.Tags = map[string]*follow.Record{
+	known.ImageTags = map[string]*follow.Record{
 		known.Services["shop-clock"].Image: {Running: follow.Build{Digest: "sha256:a"}, Latest: rejected.Build, Rejected: rejected},
 	}
 	draft := draftOf(t, strings.Replace(shop, "{ZONE: a}", "{ZONE: a}, volumes: [db:/data]", 1), follows)
@@ -51,7 +51,7 @@ func TestPlanningAndInspectingChangeNoneOfTheirInputs(t *testing.T) {
 	after := known
 	after.RecordApply(t.Context(), change, true, nil)
 
-	if after.Tags[known.Services["shop-clock"].Image].Rejected != nil {
+	if after.ImageTags[known.Services["shop-clock"].Image].Rejected != nil {
 		t.Error("the apply has not forgotten the build that it was to try again")
 	}
 	for what, pair := range map[string][2]any{"memory": {known, knownBefore}, "draft": {draft, draftBefore}, "change": {change, changeBefore}} {

@@ -49,11 +49,11 @@ func (b appBuilder) tieOfVolume(a renderer.App, v renderer.Volume) string {
 	pool := b.cluster.DefaultPool
 	name := cmp.Or(v.Existing, a.Name+"-"+v.Name) // an external volume, or a per-replica volume
 	if v.Common != nil {                          // a volume of the stack
-		pool = cmp.Or(b.Storage[v.Common.Key].Pool, pool)
+		pool = cmp.Or(b.VolumeSettings[v.Common.Key].Pool, pool)
 		name = v.Common.Name()
 	}
-	if before := b.existingServices[a.Name]; before != nil && before.Seen.First() != nil { // an existing volume stays in its pool
-		pool = cmp.Or(before.Seen.First().Mounts[v.Name].Pool, pool)
+	if before := b.existingServices[a.Name]; before != nil && before.Observed.First() != nil { // an existing volume stays in its pool
+		pool = cmp.Or(before.Observed.First().Mounts[v.Name].Pool, pool)
 	}
 
 	switch b.cluster.Pools[pool] {

@@ -29,7 +29,7 @@ type volumeKeys struct {
 func knownVolumes(stack string, all Services) volumeKeys {
 	k := volumeKeys{stack: stack, exists: map[string]bool{}, byDockerName: map[string]string{}}
 	for _, s := range all {
-		maps.Copy(k.byDockerName, s.Named)
+		maps.Copy(k.byDockerName, s.NamedVolumes)
 		for _, name := range s.Volumes {
 			k.exists[name] = true
 		}
@@ -44,7 +44,7 @@ func knownFolders(stack string, all Services) volumeKeys {
 		for named, folder := range s.SharedNamed {
 			k.byDockerName[named] = k.volumeOf(folder)
 		}
-		for _, folder := range s.Shared {
+		for _, folder := range s.SharedFolders {
 			k.exists[k.volumeOf(folder)] = true
 		}
 	}
@@ -128,7 +128,7 @@ func (b appBuilder) applyVolumeSettings(a *renderer.App) {
 
 // withVolumeSettings returns v, a volume of the stack, with its Incus key and with the pool and size from the argument `volumes`.
 func (b appBuilder) withVolumeSettings(v renderer.Volume) renderer.Volume {
-	settings := b.Storage[v.Common.Key]
+	settings := b.VolumeSettings[v.Common.Key]
 	common := *v.Common
 	common.Key = b.volumeKeys.incusKeyOf(common, b.Project)
 	common.Pool = settings.Pool

@@ -153,7 +153,7 @@ func (r reader) readService(ctx context.Context, b appBuilder, s ServiceChange, 
 // checkRemovals returns an error if the apply would remove a service that the plan did not know about.
 func (r reader) checkRemovals() error {
 	for _, s := range slices.Backward(r.change.removedServices(r.deployed.services)) {
-		if r.change.priorState != nil && r.change.privateState.Services[s.Seen.Name] == nil {
+		if r.change.priorState != nil && r.change.privateState.Services[s.Observed.Name] == nil {
 			return refuse("service %q would be removed, but the plan doesn't show that. Run `terraform plan` again", s.Name)
 		}
 	}
@@ -162,9 +162,9 @@ func (r reader) checkRemovals() error {
 
 // missingArchives returns the archives named in import_from that do not exist on the machine that runs Terraform.
 func (r reader) missingArchives() (names []string) {
-	for _, s := range r.change.Storage {
-		if info, err := os.Stat(s.From); deploy.IsArchive(s.From) && (err != nil || !info.Mode().IsRegular()) {
-			names = append(names, s.From)
+	for _, s := range r.change.VolumeSettings {
+		if info, err := os.Stat(s.ImportFrom); deploy.IsArchive(s.ImportFrom) && (err != nil || !info.Mode().IsRegular()) {
+			names = append(names, s.ImportFrom)
 		}
 	}
 	return names
@@ -194,7 +194,7 @@ func (r reader) currentService(ctx context.Context, s ServiceChange) (*Service, 
 	if seen.First() != nil {
 		return nil, fmt.Errorf("%w: App %q belongs to another resource. Rename it, or choose another name for the stack", inventory.ErrExists, name)
 	}
-	return &Service{Seen: seen}, nil
+	return &Service{Observed: seen}, nil
 }
 
 // withAdoptions reloads the Compose files of a new stack if leftover or restored volumes show that folders were already adopted. The first load could
@@ -242,7 +242,7 @@ func (r reader) composeKeys(b appBuilder, images map[string]compose.Image) map[s
 	for _, s := range r.change.remainingServices() {
 		image := images[s.Name]
 		if s.StaysStopped() {
-			image = r.deployed.services[s.Want.App.Name].Facts
+			image = r.deployed.services[s.Want.App.Name].ImageInfo
 		}
 
 		a, _ := b.withOverrides(*s.compose).WithImage(image)
@@ -259,9 +259,9 @@ func (r reader) composeKeys(b appBuilder, images map[string]compose.Image) map[s
 func (b appBuilder) pools(now Services) []string {
 	pools := []string{b.StoragePool}
 	for _, s := range now {
-		pools = append(pools, s.Seen.MountedPools()...)
+		pools = append(pools, s.Observed.MountedPools()...)
 	}
-	for _, s := range b.Storage {
+	for _, s := range b.VolumeSettings {
 		pools = append(pools, s.Pool)
 	}
 	return pools

@@ -26,7 +26,7 @@ func (all Services) Workload(stack string) rollout.Workload {
 	w := rollout.Workload{Name: stack, IsStack: true, SharesNetwork: all.Layout().IsShared(stack)}
 	w.ImageOf = func(i *inventory.Instance) string { return cmp.Or(all[i.Tags.App], &Service{}).Image }
 	for _, s := range all.Sorted() {
-		w.Apps = append(w.Apps, s.Seen)
+		w.Apps = append(w.Apps, s.Observed)
 	}
 	return w
 }
@@ -122,7 +122,7 @@ func (r reader) inheritedBuilds(ctx context.Context) (digests map[string]string,
 		inheritor := follow.Inheritor{
 			Last: last, NeverPromoted: tried, SameName: last.Image == name, FollowsTag: r.change.FollowTags, VersionArg: r.change.Overrides[s.Name].Version,
 		}
-		inheritor.Read(ctx, r.engine, Kind, name)
+		inheritor.Read(ctx, r.engine, ServiceKind, name)
 		choice := inheritor.Choose()
 		versionHint := fmt.Sprintf(". In a stack, `version` is in overrides[%q]", s.Name)
 		if choice.Refusal != "" {
@@ -157,7 +157,7 @@ func (r reader) restoredBuilds(ctx context.Context) (map[string]string, error) {
 
 	var apps []string
 	for _, s := range r.deployed.services.Sorted() {
-		apps = append(apps, s.Seen.Name)
+		apps = append(apps, s.Observed.Name)
 	}
 	points, err := r.engine.RestorePoints(ctx, r.change.Input.Name, apps...)
 
@@ -176,13 +176,13 @@ func (r reader) restoredBuilds(ctx context.Context) (map[string]string, error) {
 // It is "" if there is none.
 func (r reader) restorePointHint(ctx context.Context, s ServiceChange, image compose.Image) string {
 	now := r.deployed.services[s.Want.App.Name]
-	if now == nil || !image.Precedes(now.Facts.Database) { // not a downgrade
+	if now == nil || !image.Precedes(now.ImageInfo.Database) { // not a downgrade
 		return ""
 	}
 
-	points, _ := r.engine.RestorePoints(ctx, r.change.Input.Name, now.Seen.Name) // the hint is optional, so errors are ignored
+	points, _ := r.engine.RestorePoints(ctx, r.change.Input.Name, now.Observed.Name) // the hint is optional, so errors are ignored
 	for _, p := range points {
-		if then, _ := p.App(now.Seen.Name); then.Image == s.Want.App.Image {
+		if then, _ := p.App(now.Observed.Name); then.Image == s.Want.App.Image {
 			return fmt.Sprintf(". Or return to the data from %s: set restore_point = %q", p.When(), p.Name)
 		}
 	}
@@ -220,8 +220,8 @@ func (r reader) imageOf(ctx context.Context, s ServiceChange, restored, inherite
 			return facts, nil
 		}
 	}
-	if b := s.existing; b != nil && b.Image == name && b.Facts.Digest != "" && s.movedTag == nil {
-		return b.Facts, nil
+	if b := s.existing; b != nil && b.Image == name && b.ImageInfo.Digest != "" && s.movedTag == nil {
+		return b.ImageInfo, nil
 	}
 	return r.readImage(ctx, name, cmp.Or(s.Want.Expected.Digest, inherited), architectures)
 }

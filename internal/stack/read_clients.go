@@ -77,7 +77,7 @@ func (r reader) isProvenClient(ctx context.Context, s ServiceChange, image compo
 	}
 
 	old := now.record.Config.load().App
-	at, _ := locationOf(old, dataFolders(old, now.Facts)[0])
+	at, _ := locationOf(old, dataFolders(old, now.ImageInfo)[0])
 	if !at.isAnonymous() {
 		return true
 	}
@@ -87,10 +87,10 @@ func (r reader) isProvenClient(ctx context.Context, s ServiceChange, image compo
 
 // databaseOf returns the database software and version that wrote the data of an existing service. It returns the zero value for a client.
 func (c Change) databaseOf(s ServiceChange) version.Database {
-	if c.isClient(s, s.existing.Facts) {
+	if c.isClient(s, s.existing.ImageInfo) {
 		return version.Database{}
 	}
-	return s.existing.Facts.Database
+	return s.existing.ImageInfo.Database
 }
 
 // deciderFor returns the service whose settings decide whether s gets a new build. For a client, that is the database server with the same image, and
@@ -100,7 +100,7 @@ func (c Change) deciderFor(s ServiceChange) ServiceChange {
 		if other.existing == nil || other.Removed() || other.Want.App.Image != s.Want.App.Image {
 			continue
 		}
-		if facts := other.existing.Facts; c.isClient(s, facts) && !c.isClient(other, facts) {
+		if facts := other.existing.ImageInfo; c.isClient(s, facts) && !c.isClient(other, facts) {
 			return other
 		}
 	}

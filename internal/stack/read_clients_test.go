@@ -37,7 +37,7 @@ func TestWhichServiceIsOnlyAClientOfADatabase(t *testing.T) {
 		{app.ImageConfig{}, `command: psql`, false},
 	} {
 		file := `{volumes: {db: , own: }, services: {db: {image: postgres, volumes: ["db:/pg"]}, it: {image: example/it, ` + c.keys + `}}}`
-		change := draftOf(t, file).Plan(nil, Memory{})
+		change := draftOf(t, file).Plan(nil, PrivateState{})
 		it := change.Services[slices.IndexFunc(change.Services, func(s ServiceChange) bool { return s.Name == "it" })]
 
 		if got := change.isClient(it, compose.ImageOf(&c.image)); got != c.client {

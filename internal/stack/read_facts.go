@@ -115,8 +115,8 @@ func (d deployed) copiedDigests(name string) (copied map[string]string) {
 
 	_ = json.Unmarshal([]byte(stored.Config[app.KeyCopied]), &copied) // without the tag, nothing was copied
 	for _, other := range d.services.Sorted() {
-		if other.record != nil && other.record.Copied[name] != nil { // the record is stored on the service's instances
-			copied = other.record.Copied[name] // prefer the record: the tag is written later and is not rolled back
+		if other.record != nil && other.record.CopiedDigests[name] != nil { // the record is stored on the service's instances
+			copied = other.record.CopiedDigests[name] // prefer the record: the tag is written later and is not rolled back
 		}
 	}
 	return copied

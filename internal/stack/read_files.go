@@ -116,13 +116,13 @@ func (r fileReader) firstMissing(ctx context.Context, subpath location) (missing
 // folderHasFiles reports whether the original, adopted folder on the server has files at the subpath. It reads that folder through a running service.
 func (r fileReader) folderHasFiles(ctx context.Context, subpath location) bool {
 	return r.deployed.services.any(func(s *Service) bool {
-		if s.Adopted[subpath.storageName()] == "" || !s.hasReadableMounts() {
+		if s.AdoptedFolders[subpath.storageName()] == "" || !s.hasReadableMounts() {
 			return false
 		}
 
 		// The instance also mounts the original folder, at AdoptedPath.
 		at := app.AdoptedPath(subpath.storageName()) + subpath.folder
-		found, _ := r.client.FindAnyFile(ctx, incus.FileTree{Instance: s.Seen.First().Name}, at, func(string) bool { return true }) // may be unreadable
+		found, _ := r.client.FindAnyFile(ctx, incus.FileTree{Instance: s.Observed.First().Name}, at, func(string) bool { return true }) // may be unreadable
 		return found != ""
 	})
 }

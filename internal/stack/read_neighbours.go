@@ -30,7 +30,7 @@ func (c Change) withNeighbours(now Services) Change {
 		return c
 	}
 
-	others := neighboursIn(now.Sorted()[0].Seen.Project, c.Input.Name)
+	others := neighboursIn(now.Sorted()[0].Observed.Project, c.Input.Name)
 	c.Services = mapSlice(c.Services, func(s ServiceChange) ServiceChange {
 		if !s.Removed() {
 			s.Want.Neighbours = c.neighboursOf(s, others)
@@ -51,7 +51,7 @@ func neighboursIn(project inventory.Project, stack string) (all []neighbour) {
 		if r, _ := parseRecord(raw.Config[app.KeyArguments]); r != nil && n.stack != "" { // unreadable records are reported by their own stack
 			n.service = r.Summary.Name
 			n.networks = r.Access.Networks
-			n.isDatabase = r.Summary.Facts.Software != "" || compose.IsDatabaseImage(r.Summary.Image)
+			n.isDatabase = r.Summary.ImageInfo.Software != "" || compose.IsDatabaseImage(r.Summary.Image)
 		}
 		all = append(all, n)
 	}

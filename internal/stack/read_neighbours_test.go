@@ -21,7 +21,7 @@ func TestWhoHasDataInCommonWithAService(t *testing.T) {
 		"networks: [data]":                           `the data of pg in stack "f"`,
 	} {
 		file := "services: {web: {image: example/web, " + keys + "}}\nnetworks: {edge: {external: true}, data: {external: true}}"
-		change := draftOf(t, file).Plan(nil, Memory{})
+		change := draftOf(t, file).Plan(nil, PrivateState{})
 		found := change.neighboursOf(change.Services[0], others)
 		if got := strings.Join(slices.Concat(found.Clients, found.Stores), ", "); got != want {
 			t.Errorf("%s: got %q, want %q", keys, got, want)

@@ -52,21 +52,21 @@ func (r reader) planUpgrade(ctx context.Context, s ServiceChange, a renderer.App
 	if wanted != "" && image.Digest != "" && !image.IsPostgreSQL() {
 		return nil, errors.New("it has upgrade_to, but its image is not one of PostgreSQL with the variables PGDATA and PG_MAJOR. Remove that argument")
 	}
-	hasInstance := now != nil && now.record != nil && now.Seen.First() != nil
+	hasInstance := now != nil && now.record != nil && now.Observed.First() != nil
 	if !r.change.allowsUpgrade(s.Name, image.Database) || r.change.usesRestorePoint() || !hasInstance {
 		return nil, nil
 	}
 
-	from, _ := strconv.Atoi(now.Facts.Version)
+	from, _ := strconv.Atoi(now.ImageInfo.Version)
 	to, _ := strconv.Atoi(image.Version)
 	// There is nothing to upgrade if the data is not older. from is 0 if its version is unknown. checkVersion refuses a downgrade.
-	if !now.Facts.IsPostgreSQL() || (from >= to && from > 0) {
+	if !now.ImageInfo.IsPostgreSQL() || (from >= to && from > 0) {
 		return nil, nil
 	}
 
-	old := now.Seen.First()
+	old := now.Observed.First()
 	oldApp := now.record.Config.load().App
-	oldFolder := cmp.Or(old.Config["environment.PGDATA"], now.Facts.Data)
+	oldFolder := cmp.Or(old.Config["environment.PGDATA"], now.ImageInfo.Data)
 	before, _ := locationOf(oldApp, oldFolder)
 	after, _ := locationOf(a, dataFolder(a, image))
 	if err := cmp.Or(r.checkUpgrade(s, from, before, after, dataFolder(a, image)), checkInnerMounts(oldApp, oldFolder)); err != nil {
@@ -74,7 +74,7 @@ func (r reader) planUpgrade(ctx context.Context, s ServiceChange, a renderer.App
 	}
 
 	u := upgrade{service: s.Name, Upgrade: major.Upgrade{
-		App: a.Name, From: now.Facts.Version, To: image.Version, Volume: *after.volume.Common, Folder: after.folder, Old: old.Tags.Image,
+		App: a.Name, From: now.ImageInfo.Version, To: image.Version, Volume: *after.volume.Common, Folder: after.folder, Old: old.Tags.Image,
 	}}
 	u.size, _ = r.fileClient.SizeOfFiles(ctx, r.deployed.fileTreeOf(before), path.Join(before.folder, "base")) // PostgreSQL keeps its tables in "base"
 	return &u, nil

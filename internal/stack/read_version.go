@@ -77,7 +77,7 @@ func (r reader) checkVersion(ctx context.Context, s ServiceChange, a renderer.Ap
 		last = now // the Terraform state is outdated if an apply was killed
 	}
 	if last != nil && d.upgrade == nil {
-		dataVersions = append(dataVersions, last.Facts)
+		dataVersions = append(dataVersions, last.ImageInfo)
 	}
 
 	for _, v := range a.Volumes {

@@ -22,9 +22,9 @@ func postgres(major string) compose.Image {
 func runningPostgres(major string) *Service {
 	var want plan.DesiredState
 	want.App.Volumes = []renderer.Volume{inVolume("db").volume}
-	s := &Service{summary: summary{Facts: postgres(major)}, record: &record{Config: storeConfig(want)}}
-	s.Facts.Data = "/opt"
-	s.Seen.Replicas = map[string]*inventory.Replica{"0": {Active: &inventory.Instance{}}}
+	s := &Service{summary: summary{ImageInfo: postgres(major)}, record: &record{Config: storeConfig(want)}}
+	s.ImageInfo.Data = "/opt"
+	s.Observed.Replicas = map[string]*inventory.Replica{"0": {Active: &inventory.Instance{}}}
 	return s
 }
 
@@ -48,7 +48,7 @@ func TestWhichDataAnUpgradeStartsFrom(t *testing.T) {
 	} {
 		w := reader{fileClient: files, deployed: deployed{services: Services{"shop-db": c.now}}}
 		w.change.Overrides = map[string]Override{"db": {UpgradeTo: c.upgradeTo}}
-		before := &Service{summary: summary{Facts: postgres(c.state), Volumes: []string{"shop-db"}}}
+		before := &Service{summary: summary{ImageInfo: postgres(c.state), Volumes: []string{"shop-db"}}}
 		var a renderer.App
 		a.Name = "shop-db"
 		a.Volumes = []renderer.Volume{inVolume("db").volume}
@@ -65,7 +65,7 @@ func TestWhichDataAnUpgradeStartsFrom(t *testing.T) {
 
 func TestWhichDataADatabaseMayStartOn(t *testing.T) {
 	ran := func(major string, volumes ...string) *Service {
-		return &Service{summary: summary{Facts: postgres(major), Volumes: volumes}}
+		return &Service{summary: summary{ImageInfo: postgres(major), Volumes: volumes}}
 	}
 	type input struct {
 		reader

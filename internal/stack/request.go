@@ -50,7 +50,7 @@ func (f facts) requests() requests {
 	for order, s := range f.change.remainingServices() {
 		request := f.requestOf(order, s)
 		d.Services = append(d.Services, request.want)
-		d.Layout = append(d.Layout, request.record.networkMember(s.Plan.Tasks[0].Instance, f.services[s.Name].current.Seen))
+		d.Layout = append(d.Layout, request.record.networkMember(s.Plan.Tasks[0].Instance, f.services[s.Name].current.Observed))
 		if s.IsStopped() {
 			d.Stopped = append(d.Stopped, s.Want.App.Name)
 		}
@@ -59,7 +59,7 @@ func (f facts) requests() requests {
 	}
 	warnings.Add(f.closeRoutes(d.Services)...)
 	for _, s := range slices.Backward(f.change.removedServices(f.deployed.services)) {
-		d.Services = slices.Insert(d.Services, firstDependent(d.Services, s.Seen.Name), f.removalOf(s)) // a rollback starts them in this order
+		d.Services = slices.Insert(d.Services, firstDependent(d.Services, s.Observed.Name), f.removalOf(s)) // a rollback starts them in this order
 	}
 
 	remounts, pathWarnings := f.findRemounts(d.Services)
@@ -131,7 +131,7 @@ func (f facts) requestOf(order int, s ServiceChange) serviceRequest {
 	want.DesiredState, _ = f.builder.desiredState(*s.compose, image)
 	s.applyUpdateConfig(&want)
 	record := f.builder.newRecord(*s.compose, order, image, want.DesiredState)
-	record.Arguments = f.builder.Packed
+	record.Arguments = f.builder.Serialized
 
 	want.Arguments = record.encode()
 	want.Listing = f.builder.listingOf(*s.compose, image) // the service's entry in the emulated Docker socket
@@ -147,7 +147,7 @@ func (f facts) requestOf(order int, s ServiceChange) serviceRequest {
 	}
 	want.App.Variables = f.builder.Secrets
 
-	request := f.prepareVolumes(want, record.Copied)
+	request := f.prepareVolumes(want, record.CopiedDigests)
 	request.record = record
 	// Other services use this service's network, but it has no health check that shows when the network is ready.
 	if image.Digest != "" && f.builder.withOverrides(*s.compose).Unguarded(image) {
@@ -160,7 +160,7 @@ func (f facts) requestOf(order int, s ServiceChange) serviceRequest {
 // priorOf returns the service's previous state for the engine, updated from the current instances.
 func (f facts) priorOf(s ServiceChange, now *Service) plan.Prior {
 	prior := s.Want.Prior
-	prior.New = now.Seen.First() == nil
+	prior.New = now.Observed.First() == nil
 	if now.Rendered != nil { // the recorded configuration matches the instances
 		prior.Config = new(now.record.Config.load())
 		prior.Config.App = f.builder.withSecretsForOld(prior.Config.App)
@@ -203,7 +203,7 @@ func (f facts) startupTimeout(s ServiceChange, now *Service, a renderer.App) tim
 	}
 
 	lastStartupSeconds := 0
-	if i := now.Seen.First(); i != nil {
+	if i := now.Observed.First(); i != nil {
 		lastStartupSeconds, _ = strconv.Atoi(i.Config[app.KeyStartup])
 	}
 	// Allow at least twice the time that the current instance took to become healthy.
@@ -228,13 +228,13 @@ func (f facts) requestOfStopped(order int, s ServiceChange, now *Service) servic
 	want.Expected = plan.Expected{}
 
 	updated := *now.record
-	updated.Arguments = f.builder.Packed
+	updated.Arguments = f.builder.Serialized
 	updated.Digest = f.builder.Project.Digest
 	updated.Services = mapSlice(f.builder.Project.Services, func(other compose.Service) string { return other.Name })
 	updated.Summary.Order = order
 	updated.Config = storeConfig(want.DesiredState)
 	want.Arguments = updated.encode()
-	want.Listing = f.builder.listingOf(*s.compose, now.Facts)
+	want.Listing = f.builder.listingOf(*s.compose, now.ImageInfo)
 	want.App = f.builder.withSecretsForOld(want.App)
 
 	request := f.prepareVolumes(want, nil /* no local files */)
@@ -244,8 +244,8 @@ func (f facts) requestOfStopped(order int, s ServiceChange, now *Service) servic
 
 // removalOf builds the request that removes a service, which is a request for zero replicas.
 func (f facts) removalOf(s *Service) plan.Request {
-	want := plan.Request{Prior: plan.Prior{App: s.Seen}, Ended: s.Ended}
-	want.App = renderer.App{AppSpec: renderer.AppSpec{Name: s.Seen.Name, Type: compose.AppType, Owner: f.builder.Input.Name}}
+	want := plan.Request{Prior: plan.Prior{App: s.Observed}, Ended: s.Ended}
+	want.App = renderer.App{AppSpec: renderer.AppSpec{Name: s.Observed.Name, Type: compose.AppType, Owner: f.builder.Input.Name}}
 	want.Health = f.builder.DefaultChecks
 	if s.record != nil {
 		want.DesiredState = s.record.Config.load()

@@ -66,12 +66,12 @@ func (f facts) mountEditsOf(s ServiceChange, want plan.Request, wants []plan.Req
 		return all
 	}
 
-	e.oldInstances = now.Seen
-	e.oldImageVolumes = now.Facts.Volumes
+	e.oldInstances = now.Observed
+	e.oldImageVolumes = now.ImageInfo.Volumes
 	before := now.record.Config.load().App
 
 	// If a replica continues to exist with the same kind of volumes, it is enough to compare that one.
-	survivor := slices.IndexFunc(keys, func(key string) bool { return now.Seen.Replicas[key] != nil })
+	survivor := slices.IndexFunc(keys, func(key string) bool { return now.Observed.Replicas[key] != nil })
 	if survivor >= 0 && hasPerReplicaVolumes(before) == hasPerReplicaVolumes(want.App) {
 		e.replica = keys[survivor]
 		e.oldApp = withReplicaVolumes(before, e.replica)
@@ -80,7 +80,7 @@ func (f facts) mountEditsOf(s ServiceChange, want plan.Request, wants []plan.Req
 	}
 
 	// Otherwise, compare each old replica with the first new one. Without per-replica volumes, all old replicas have the same mounts.
-	for _, key := range now.Seen.Keys() {
+	for _, key := range now.Observed.Keys() {
 		e.oldApp = withReplicaVolumes(before, key)
 		all = append(all, e)
 		if !hasPerReplicaVolumes(before) {

@@ -77,7 +77,7 @@ func (d deployed) changedModes(v renderer.CommonVolume) (paths []string) {
 	var before []string
 	for _, s := range d.services {
 		if s.record != nil {
-			before = append(before, s.record.Private[v.Name()]...)
+			before = append(before, s.record.PrivatePaths[v.Name()]...)
 		}
 	}
 	isUnused := d.volumes[v.Name()].Config[incus.LastIDMapKey] == "" // Incus sets this key when an instance first uses the volume

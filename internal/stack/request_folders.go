@@ -28,7 +28,7 @@ func (f facts) planShared(wants []plan.Request, remounts []remount) deploy.Share
 	shared := deploy.Shared{Export: f.builder.SharedStorage, Volumes: f.sharedVolumes(wants, remounts)}
 	shared.New = f.newFolders(wants, shared.Volumes)
 	for _, n := range f.builder.cluster.Nodes {
-		isUsed := !slices.Contains(f.builder.Drained, n.Name) || len(f.builder.placement.ServicesOn(n.Name)) > 0
+		isUsed := !slices.Contains(f.builder.DrainNodes, n.Name) || len(f.builder.placement.ServicesOn(n.Name)) > 0
 		if n.Online() && isUsed {
 			shared.Nodes = append(shared.Nodes, n.Name)
 		}
@@ -38,7 +38,7 @@ func (f facts) planShared(wants []plan.Request, remounts []remount) deploy.Share
 		return len(s.Want.App.Container.Options.SharedVolumes) > 0 && (s.Plan.Has(plan.Create) || s.leavesNode())
 	}
 	shared.Arrives = f.change.priorState == nil || slices.ContainsFunc(f.change.Services, arrives)
-	shared.Starts = f.change.priorState == nil || f.change.GetsInstances() || f.change.Repairs() || f.change.usesRestorePoint()
+	shared.Starts = f.change.priorState == nil || f.change.GetsNewInstances() || f.change.Repairs() || f.change.usesRestorePoint()
 	return shared
 }
 
@@ -50,7 +50,7 @@ func (f facts) sharedVolumes(wants []plan.Request, remounts []remount) (all []de
 		v.ByName = f.builder.folderByName(v.Named) // Named is the volume's name in Docker
 		v.Left = f.formerFolders(v.Folder)
 		v.Start = f.expectedDataIn(v.Folder, remounts)
-		v.Start.AcceptedMark = f.builder.Storage[key].Accepts
+		v.Start.AcceptedMark = f.builder.VolumeSettings[key].AcceptData
 
 		for _, want := range wants {
 			for _, mount := range want.App.Container.Options.SharedVolumes {
@@ -165,7 +165,7 @@ func (f facts) sharedFolderWarnings(shared deploy.Shared, remounts []remount) (w
 		mounts := func(s ServiceChange) bool {
 			return slices.Contains(s.Want.App.Container.Options.SharedFolders(), folder)
 		}
-		wasMounted := f.deployed.services.any(func(s *Service) bool { return slices.Contains(s.Shared, folder) })
+		wasMounted := f.deployed.services.any(func(s *Service) bool { return slices.Contains(s.SharedFolders, folder) })
 		switch {
 		case folder == "", slices.Contains(used, folder), slices.ContainsFunc(f.change.Services, mounts):
 		case slices.ContainsFunc(remounts, isLeft): // the check of the remount reports this folder

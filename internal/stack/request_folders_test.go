@@ -69,7 +69,7 @@ func TestWhatRunsCountsMoreThanTheHistory(t *testing.T) {
 	} {
 		f := facts{builder: sharingBlueprint("uploads")}
 		f.deployed.dataHistory.History.Folders = map[string]plan.SharedFolder{"uploads": c.last}
-		f.deployed.services = Services{"shop-web": {summary: summary{Shared: []string{c.mounted}}}}
+		f.deployed.services = Services{"shop-web": {summary: summary{SharedFolders: []string{c.mounted}}}}
 		c.want.Mark = dataloss.FirstMark("", folder)
 		if got := f.expectedDataIn(folder, nil); got != c.want {
 			t.Errorf("%s: got %+v", c.what, got)
@@ -83,7 +83,7 @@ func TestOnlyANewStackMayStartEmptyOrRestore(t *testing.T) {
 			f := facts{builder: sharingBlueprint()}
 			f.builder.StartsEmpty, f.builder.RestoresBackup = asks, asks
 			if !isNew {
-				f.deployed.services = Services{"shop-web": {Seen: inventory.App{Replicas: map[string]*inventory.Replica{"0": {Active: &inventory.Instance{}}}}}}
+				f.deployed.services = Services{"shop-web": {Observed: inventory.App{Replicas: map[string]*inventory.Replica{"0": {Active: &inventory.Instance{}}}}}}
 			}
 			if got, want := f.expectedDataIn("/mnt", nil), isNew && asks; got.MayBeEmpty != want || got.RestoresBackup != want {
 				t.Errorf("new: %t, asks: %t: got %+v", isNew, asks, got)

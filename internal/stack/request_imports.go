@@ -79,7 +79,7 @@ func (f facts) importSourcesOf(v renderer.Volume) []importSource {
 	}
 
 	for _, inner := range f.nestedImageVolumes() {
-		if s := f.builder.Storage[inner.key()]; s.From != "" && inner.storageName() == v.Common.Name() {
+		if s := f.builder.VolumeSettings[inner.key()]; s.ImportFrom != "" && inner.storageName() == v.Common.Name() {
 			all = append(all, importSource{Storage: s, targetFolder: inner.folder})
 		}
 	}

@@ -43,7 +43,7 @@ func sharedFoldersIn(stack string, local []string, history plan.History, now Ser
 		}
 	}
 	for _, s := range now.Sorted() {
-		recordUse(s.Volumes, s.Shared)
+		recordUse(s.Volumes, s.SharedFolders)
 	}
 	return folders
 }

@@ -21,13 +21,13 @@ import (
 // storageOf returns the settings for a volume, with the source of its import resolved. v must already have the key under which it exists in Incus.
 func (f facts) storageOf(v renderer.Volume) Storage {
 	key := f.composeKeys[v.Common.Name()]
-	s := f.builder.Storage[key]
-	if s.From == FromDocker {
-		s.From = cmp.Or(f.builder.Project.InDocker[key], FromDocker)
+	s := f.builder.VolumeSettings[key]
+	if s.ImportFrom == FromDocker {
+		s.ImportFrom = cmp.Or(f.builder.Project.InDocker[key], FromDocker)
 	}
 
-	s.From = cmp.Or(s.From, v.Common.Folder)
-	s.Written = cmp.Or(s.Written, v.Common.Folder)
+	s.ImportFrom = cmp.Or(s.ImportFrom, v.Common.Folder)
+	s.UserKey = cmp.Or(s.UserKey, v.Common.Folder)
 	return s
 }
 
@@ -53,7 +53,7 @@ func (f facts) planStorage(wants []plan.Request, remounts []remount) (p storageP
 		}
 	}
 
-	for _, key := range slices.Sorted(maps.Keys(f.builder.Storage)) {
+	for _, key := range slices.Sorted(maps.Keys(f.builder.VolumeSettings)) {
 		if err := f.checkVolumeKey(key, mounted); err != nil {
 			return storagePlan{refusal: err}
 		}
@@ -74,28 +74,28 @@ func (f facts) planStorage(wants []plan.Request, remounts []remount) (p storageP
 
 // checkVolumeKey returns an error if the element of `volumes` with the given key cannot take effect. mounted holds the mounted volumes by key.
 func (f facts) checkVolumeKey(key string, mounted map[string]renderer.Volume) error {
-	if s := f.builder.Storage[key]; s.Accepts != "" && !f.builder.storageChoices[key].isShared && len(f.imageErrors) == 0 {
-		return refuse("volumes has accept_data for %q, which is not in shared storage. Remove it", s.Written)
+	if s := f.builder.VolumeSettings[key]; s.AcceptData != "" && !f.builder.storageChoices[key].isShared && len(f.imageErrors) == 0 {
+		return refuse("volumes has accept_data for %q, which is not in shared storage. Remove it", s.UserKey)
 	}
 	if mounted[key].Common != nil || f.builder.storageChoices[key].isShared || len(f.imageErrors) > 0 {
 		return nil
 	}
 
 	keys := slices.Concat(slices.Sorted(maps.Keys(mounted)), slices.Sorted(maps.Keys(f.builder.sharedFolders())))
-	s, inner := f.builder.Storage[key], f.nestedImageVolumes()
+	s, inner := f.builder.VolumeSettings[key], f.nestedImageVolumes()
 	at := slices.IndexFunc(inner, func(v dataPath) bool { return v.key() == key })
 	switch {
 	case at < 0: // the key names neither a volume nor a VOLUME of an image below a mount
-		return refuse("volumes has %q, but the stack has no such volume. It has: %s", s.Written,
+		return refuse("volumes has %q, but the stack has no such volume. It has: %s", s.UserKey,
 			strings.Join(mapSlice(keys, f.builder.userVolumeName), ", "))
-	case inner[at].inSharedStorage, s.Local != "", f.builder.Input.ShareSafe[key] != "":
+	case inner[at].inSharedStorage, s.LocalReason != "", f.builder.Input.ShareSafe[key] != "":
 		return refuse("volumes has %q, which is only a folder of the mount at %s. Set local or share_safe for the volume of that mount",
-			s.Written, inner[at].volume.Path)
+			s.UserKey, inner[at].volume.Path)
 	case inner[at].isServerFolder():
-		return refuse("volumes has %q, but that is %s, which no import changes. To make it a part of a volume, set %s", s.Written, inner[at].location,
+		return refuse("volumes has %q, but that is %s, which no import changes. To make it a part of a volume, set %s", s.UserKey, inner[at].location,
 			compose.AdoptLine(append(slices.Clone(f.builder.Input.Adopted), inner[at].mountedFolder())))
 	case s.Size != "" || s.Pool != "":
-		return refuse("volumes has %q, which is a folder in %s. Move its size and pool to %q", s.Written, inner[at].location,
+		return refuse("volumes has %q, which is a folder in %s. Move its size and pool to %q", s.UserKey, inner[at].location,
 			f.builder.userVolumeName(f.composeKeys[inner[at].storageName()]))
 	}
 	return nil
@@ -118,7 +118,7 @@ func (f facts) planVolume(v renderer.Volume, s importSource, remounts []remount)
 	name := v.Common.Name()
 	folder := f.builder.Project.Folders[f.composeKeys[name]] // the folder that the volume replaces, if any
 	mustWaitForStop := slices.ContainsFunc(f.importSourcesOf(v), func(one importSource) bool {
-		return one.From != "" && f.mayWriteToSource(one.From, name, remounts)
+		return one.ImportFrom != "" && f.mayWriteToSource(one.ImportFrom, name, remounts)
 	})
 
 	switch stored, exists := f.deployed.volumes[name]; {
@@ -126,33 +126,33 @@ func (f facts) planVolume(v renderer.Volume, s importSource, remounts []remount)
 		p.refusal = refuse("volume %s is in pool %q, and stays there. To move it, destroy the stack, which keeps its volumes, "+
 			"run `incus storage volume move %[2]s/%[1]s %[3]s/%[1]s`, and apply again", name, stored.Pool, s.Pool)
 	case stored.Config[app.KeyRestoring] != "": // the data comes from a backup, and no apply has succeeded since
-	case s.From == FromDocker: // storageOf found no Docker volume for it
-		p.refusal = refuse("import_from of %q is %q, but that is only for a named volume. Write the absolute path of its folder", s.Written, FromDocker)
+	case s.ImportFrom == FromDocker: // storageOf found no Docker volume for it
+		p.refusal = refuse("import_from of %q is %q, but that is only for a named volume. Write the absolute path of its folder", s.UserKey, FromDocker)
 	// Repeat the import of a failed update, or import a folder that running services still write to.
-	case s.From != "" && f.deployed.isUnfinishedImport(stored), s.From != "" && !exists && mustWaitForStop:
-		return f.planImportInDowntime(deploy.Import{Volume: v, From: s.From, Inside: s.targetFolder, Top: s.adoptedRoot, Exists: exists}, s.Written)
+	case s.ImportFrom != "" && f.deployed.isUnfinishedImport(stored), s.ImportFrom != "" && !exists && mustWaitForStop:
+		return f.planImportInDowntime(deploy.Import{Volume: v, From: s.ImportFrom, Inside: s.targetFolder, Top: s.adoptedRoot, Exists: exists}, s.UserKey)
 	case f.deployed.isUnfinishedImport(stored):
 		p.warnings.Addf("Import is unfinished", "volume %s has what the import of a failed update has copied, which may be outdated or incomplete. "+
 			"To copy again, set import_from. To start empty, give the volume another name.", name)
 	// The volume exists, and is a leftover or was not filled from this source.
-	case exists && s.From != "" && (f.builder.volumeKeys.isUnmounted[name] || !strings.Contains(stored.Config[app.KeyImported], "from "+s.From+" at ")):
+	case exists && s.ImportFrom != "" && (f.builder.volumeKeys.isUnmounted[name] || !strings.Contains(stored.Config[app.KeyImported], "from "+s.ImportFrom+" at ")):
 		p.warnings.Addf("Nothing is imported", "volume %s exists, so %s is not read. Its last import: %s. To import, destroy the stack, and rename the volume "+
-			"with `incus storage volume rename %s %[1]s old-%[1]s`.", name, s.From, cmp.Or(stored.Config[app.KeyImported], "none"), stored.Pool)
+			"with `incus storage volume rename %s %[1]s old-%[1]s`.", name, s.ImportFrom, cmp.Or(stored.Config[app.KeyImported], "none"), stored.Pool)
 	case exists && folder != "" && f.builder.volumeKeys.isUnmounted[name]:
 		p.warnings.Addf(folderTitle, "%s is the existing volume %s, not a folder of the server.", folder, name)
 	case exists && f.builder.volumeKeys.isUnmounted[name] && f.change.priorState == nil && !f.change.isRestoredFromBackup:
 		p.warnings.Addf(deploy.ExistingData, "the new stack starts on volume %s, which an earlier stack of this name has left. "+
 			"To start empty, first run `incus storage volume delete %s %[1]s`.", name, stored.Pool)
 	case exists, f.awaitsBackup(): // the volume has its data, or gets it from the backup
-	case slices.Contains(f.missingArchives, s.From):
-		p.refusal = refuse("import_from of %q is %s, but the machine that runs Terraform has no such file", s.Written, s.From)
-	case s.From != "":
-		p.imports = append(p.imports, deploy.Import{Volume: v, From: s.From, Inside: s.targetFolder, Top: s.adoptedRoot})
+	case slices.Contains(f.missingArchives, s.ImportFrom):
+		p.refusal = refuse("import_from of %q is %s, but the machine that runs Terraform has no such file", s.UserKey, s.ImportFrom)
+	case s.ImportFrom != "":
+		p.imports = append(p.imports, deploy.Import{Volume: v, From: s.ImportFrom, Inside: s.targetFolder, Top: s.adoptedRoot})
 		what := "the new volume " + name
 		if s.targetFolder != "" {
 			what = "a folder in " + what
 		}
-		text := fmt.Sprintf("%s is %s, and gets only a copy of %s. Stop all that uses the source before the apply.", s.Written, what, s.From)
+		text := fmt.Sprintf("%s is %s, and gets only a copy of %s. Stop all that uses the source before the apply.", s.UserKey, what, s.ImportFrom)
 		if s.adoptedRoot != "" {
 			text += " " + staleFolderText
 		}
@@ -169,7 +169,7 @@ func (f facts) planVolume(v renderer.Volume, s importSource, remounts []remount)
 // mayWriteToSource reports whether the running services may write to the source of an import, so that the copy must wait until they have stopped. A symbolic
 // link may give their folder another name, so any server folder that the volume replaces counts too.
 func (f facts) mayWriteToSource(source, volumeName string, remounts []remount) bool {
-	if deploy.IsArchive(source) || !f.change.GetsInstances() {
+	if deploy.IsArchive(source) || !f.change.GetsNewInstances() {
 		return false
 	}
 	return slices.ContainsFunc(f.deployed.writableServerFolders(), func(folder string) bool { return app.PathsOverlap(folder, path.Clean(source)) }) ||

@@ -47,9 +47,9 @@ func TestHowAVolumeGetsItsData(t *testing.T) {
 		withFiles   = func(f *volumeRequest) { f.volume.Common.Files = []renderer.File{rowsFile("a")} }
 		intoPart    = func(f *volumeRequest) { f.source.targetFolder = "/db" }
 		adopted     = func(f *volumeRequest) { f.source.adoptedRoot = "/srv" }
-		otherSource = func(f *volumeRequest) { f.builder.Storage["data"] = Storage{From: "/srv"} }
+		otherSource = func(f *volumeRequest) { f.builder.VolumeSettings["data"] = Storage{ImportFrom: "/srv"} }
 		remounted   = func(f *volumeRequest) {
-			f.source.From = "/mnt"
+			f.source.ImportFrom = "/mnt"
 			f.remounts = []remount{{from: inFolder("/srv"), to: inVolume("data")}}
 		}
 		inUse = func(f *volumeRequest) {
@@ -58,7 +58,7 @@ func TestHowAVolumeGetsItsData(t *testing.T) {
 			f.deployed.services = Services{"shop-web": {record: &record{Config: storeConfig(before)}}}
 		}
 	)
-	from := func(folder string) Storage { return Storage{From: folder} }
+	from := func(folder string) Storage { return Storage{ImportFrom: folder} }
 
 	for _, c := range []struct {
 		what    string
@@ -101,7 +101,7 @@ func TestHowAVolumeGetsItsData(t *testing.T) {
 		f.composeKeys = map[string]string{name: "data"}
 		f.change = changeWith(plan.Replace)
 		f.builder.Project = &compose.Project{}
-		f.builder.Storage = map[string]Storage{"data": c.storage}
+		f.builder.VolumeSettings = map[string]Storage{"data": c.storage}
 		f.deployed.volumes = map[string]volume.Stored{}
 		for _, edit := range c.edits {
 			edit(&f)

@@ -13,7 +13,7 @@ func RunningImage(config map[string]string) (string, version.Database) {
 	if err != nil || r == nil {
 		return "", version.Database{}
 	}
-	return r.Summary.Image, r.Summary.Facts.Database
+	return r.Summary.Image, r.Summary.ImageInfo.Database
 }
 
 // RunningArguments returns the stack's serialized arguments (see Arguments.Packed) from the Incus configuration of a service's instance, and whether

@@ -19,21 +19,21 @@ import (
 // summary holds what a plan needs to know about an existing service. It is part of the service's record and is also saved in Terraform's private
 // state, so it contains only digests of the values in the Compose files. Its JSON names are part of app.Format.
 type summary struct {
-	Name    string            `json:"name"`
-	Order   int               `json:"order"` // position in the start order
-	Image   string            `json:"image"`
-	Version string            `json:"version,omitempty"`
-	Secrets string            `json:"secrets,omitempty"` // secrets_wo_version, if it uses a secret
-	Facts   compose.Image     `json:"facts"`             // the metadata of the image
-	Keys    map[string]string `json:"keys"`              // a short digest of each Compose key's value
-	Volumes []string          `json:"volumes,omitempty"`
-	Named   map[string]string `json:"named,omitempty"` // maps the Docker names of named volumes to their Incus names
-	// Sources holds a short digest of each file that the service refers to. It is nil in records from earlier releases.
-	Sources map[string]string `json:"sources,omitzero"`
-	// Adopted maps the name of a volume to the server folder that it has replaced.
-	Adopted map[string]string `json:"adopted,omitempty"`
-	// Shared lists the service's folders in shared storage.
-	Shared []string `json:"shared,omitempty"`
+	Name           string            `json:"name"`
+	Order          int               `json:"order"` // position in the start order
+	Image          string            `json:"image"`
+	Version        string            `json:"version,omitempty"`
+	SecretsVersion string            `json:"secrets,omitempty"` // secrets_wo_version, if it uses a secret
+	ImageInfo      compose.Image     `json:"facts"`             // the metadata of the image
+	KeyDigests     map[string]string `json:"keys"`              // a short digest of each Compose key's value
+	Volumes        []string          `json:"volumes,omitempty"`
+	NamedVolumes   map[string]string `json:"named,omitempty"` // maps the Docker names of named volumes to their Incus names
+	// SourceDigests holds a short digest of each file that the service refers to. It is nil in records from earlier releases.
+	SourceDigests map[string]string `json:"sources,omitzero"`
+	// AdoptedFolders maps the name of a volume to the server folder that it has replaced.
+	AdoptedFolders map[string]string `json:"adopted,omitempty"`
+	// SharedFolders lists the service's folders in shared storage.
+	SharedFolders []string `json:"shared,omitempty"`
 	// SharedNamed maps the Docker names of named volumes in shared storage to their folders.
 	SharedNamed map[string]string `json:"shared_named,omitempty"`
 	// OwnsShare is set if the service writes to a network share or to shared storage, and no second instance may do so at the same time.
@@ -47,11 +47,11 @@ type summary struct {
 	// Bridge is the network of the service's instances.
 	Bridge network.Bridge `json:"bridge,omitzero"`
 	// These fields duplicate parts of the record, which cannot be read while the instance's node is offline.
-	Addressed bool     `json:"addressed,omitempty"` // each replica has a fixed address
-	Pooled    bool     `json:"pooled,omitempty"`    // the service's names resolve to all replicas
-	Spare     bool     `json:"spare,omitempty"`     // each replica has a second address, for a new instance beside the old one
-	Spans     bool     `json:"spans,omitempty"`     // all nodes can reach the service
-	Open      []string `json:"open,omitempty"`      // the published ports that other machines can reach, as "protocol/port"
+	HasFixedAddresses bool     `json:"addressed,omitempty"` // each replica has a fixed address
+	HasPooledDNS      bool     `json:"pooled,omitempty"`    // the service's names resolve to all replicas
+	HasSpareIPs       bool     `json:"spare,omitempty"`     // each replica has a second address, for a new instance beside the old one
+	SpansCluster      bool     `json:"spans,omitempty"`     // all nodes can reach the service
+	OpenPorts         []string `json:"open,omitempty"`      // the published ports that other machines can reach, as "protocol/port"
 }
 
 // record is the provider's description of a service. It is stored on the service's instances under app.KeyArguments, so it is written and rolled back
@@ -66,12 +66,12 @@ type record struct {
 	Access network.Access `json:"access,omitzero"`
 	// Services lists all services of the stack, so that a service which has lost its instances is noticed.
 	Services []string `json:"services,omitempty"`
-	// Copied holds the digest of each file that was copied from a local folder, keyed by volume and path.
-	Copied map[string]map[string]string `json:"copied,omitempty"`
-	// Private lists the copied paths that other users cannot read, keyed by volume.
-	Private map[string][]string `json:"private,omitempty"`
-	// Env lists the names of the variables that came from the .env file.
-	Env []string `json:"env,omitempty"`
+	// CopiedDigests holds the digest of each file that was copied from a local folder, keyed by volume and path.
+	CopiedDigests map[string]map[string]string `json:"copied,omitempty"`
+	// PrivatePaths lists the copied paths that other users cannot read, keyed by volume.
+	PrivatePaths map[string][]string `json:"private,omitempty"`
+	// EnvFileVars lists the names of the variables that came from the .env file.
+	EnvFileVars []string `json:"env,omitempty"`
 	// Config is only trusted if rendering it results in the hashes that the instance is tagged with.
 	Config storedConfig `json:"config"`
 }
@@ -90,18 +90,18 @@ func shortDigests(keys map[string]string) map[string]string {
 // newRecord builds the record for a service with the configuration want. order is the service's position in the start order.
 func (b appBuilder) newRecord(s compose.Service, order int, image compose.Image, want plan.DesiredState) *record {
 	r := &record{
-		Format: app.Format, Digest: b.Project.Digest, Copied: map[string]map[string]string{}, Config: storeConfig(want),
+		Format: app.Format, Digest: b.Project.Digest, CopiedDigests: map[string]map[string]string{}, Config: storeConfig(want),
 		Aliases: slices.Concat(s.Aliases, s.Containers),
-		Summary: summary{Name: s.Name, Order: order, Image: want.App.Image, Version: want.App.Version, Facts: image, Keys: shortDigests(s.Keys)},
+		Summary: summary{Name: s.Name, Order: order, Image: want.App.Image, Version: want.App.Version, ImageInfo: image, KeyDigests: shortDigests(s.Keys)},
 	}
-	r.Summary.Secrets = want.App.SecretsVersion
-	r.Summary.Sources = shortDigests(s.Sources)
-	r.Summary.Named = map[string]string{}
-	r.Summary.Adopted = map[string]string{}
+	r.Summary.SecretsVersion = want.App.SecretsVersion
+	r.Summary.SourceDigests = shortDigests(s.Sources)
+	r.Summary.NamedVolumes = map[string]string{}
+	r.Summary.AdoptedFolders = map[string]string{}
 
 	r.Summary.OwnsShare = len(want.App.Container.Options.WrittenShares()) > 0 && !s.Deploy.SharesSafely
 	r.Summary.OwnsShare = r.Summary.OwnsShare || len(b.exclusiveVolumes(s, want.App)) > 0
-	r.Summary.Shared = want.App.Container.Options.SharedFolders()
+	r.Summary.SharedFolders = want.App.Container.Options.SharedFolders()
 	r.Summary.SharedNamed = map[string]string{}
 	for _, v := range want.App.Container.Options.SharedVolumes {
 		if named := b.Project.Volume(b.keyOfShared(v)).Named; named != "" {
@@ -110,16 +110,16 @@ func (b appBuilder) newRecord(s compose.Service, order int, image compose.Image,
 	}
 
 	r.Summary.setLevel(b.compatLevel)
-	r.Env = b.Project.Env.Sets
-	r.Private = map[string][]string{}
+	r.EnvFileVars = b.Project.Env.Sets
+	r.PrivatePaths = map[string][]string{}
 
 	r.Access = b.networkAccess(s)
 	r.Summary.Bridge = b.bridges[want.App.Name]
-	r.Summary.Addressed = r.Access.Addressed
-	r.Summary.Pooled = r.Access.Pooled
-	r.Summary.Spare = r.Access.Spare
-	r.Summary.Spans = r.Access.Spans
-	r.Summary.Open = openPorts(want.App.Ports)
+	r.Summary.HasFixedAddresses = r.Access.Addressed
+	r.Summary.HasPooledDNS = r.Access.Pooled
+	r.Summary.HasSpareIPs = r.Access.Spare
+	r.Summary.SpansCluster = r.Access.Spans
+	r.Summary.OpenPorts = openPorts(want.App.Ports)
 
 	for _, other := range b.Project.Services {
 		r.Services = append(r.Services, other.Name)
@@ -132,19 +132,19 @@ func (b appBuilder) newRecord(s compose.Service, order int, image compose.Image,
 		name := v.Common.Name()
 		r.Summary.Volumes = append(r.Summary.Volumes, name)
 		if v.Common.Named != "" {
-			r.Summary.Named[v.Common.Named] = name
+			r.Summary.NamedVolumes[v.Common.Named] = name
 		}
 		if v.Common.Folder != "" {
-			r.Summary.Adopted[name] = v.Common.Folder
+			r.Summary.AdoptedFolders[name] = v.Common.Folder
 		}
 		if paths := compose.PrivatePaths(v.Common); len(paths) > 0 {
-			r.Private[name] = paths
+			r.PrivatePaths[name] = paths
 		}
 		if len(v.Common.Files) > 0 {
-			r.Copied[name] = map[string]string{}
+			r.CopiedDigests[name] = map[string]string{}
 		}
 		for _, f := range v.Common.Files {
-			r.Copied[name][f.Path] = f.Digest()
+			r.CopiedDigests[name][f.Path] = f.Digest()
 		}
 	}
 	return r

@@ -23,8 +23,8 @@ type Work struct {
 	SharedFolders []deploy.Folder // like Folders, in shared storage
 	Move          *move.Move      // nil on a standalone server
 	Warnings      app.Warnings
-	Held          app.Warnings // warnings about images that keep their build, although their tag has a newer one
-	Unread        []error      // one error for each image whose metadata could not be read
+	HeldWarnings  app.Warnings // warnings about images that keep their build, although their tag has a newer one
+	ImageErrors   []error      // one error for each image whose metadata could not be read
 	LostData      bool         // volumes were lost together with a node
 
 	facts      facts
@@ -63,7 +63,7 @@ func (c Change) Inspect(ctx context.Context, e *rollout.Engine, files *incus.Cli
 
 	w := &Work{
 		Deployment: wanted.deployment, Folders: found.foldersToVerify, SharedFolders: found.sharedFoldersToVerify, Move: found.move,
-		Held: heldWarnings, Unread: serverFacts.imageErrors, LostData: c.losesData(serverFacts.deployed),
+		HeldWarnings: heldWarnings, ImageErrors: serverFacts.imageErrors, LostData: c.losesData(serverFacts.deployed),
 		facts: serverFacts, engine: r.engine, fileClient: files,
 	}
 	w.Warnings.Add(slices.Concat(heldWarnings, serverFacts.movedFiles.warnings, wanted.warnings, found.warnings)...)
@@ -90,8 +90,8 @@ func (w *Work) OnRestoredData(ctx context.Context, e *rollout.Engine, withBuild 
 	})
 
 	next, err := restored.Inspect(ctx, e, w.fileClient)
-	if err == nil && len(next.Unread) > 0 {
-		err = fmt.Errorf("%w: %w", rollout.ErrImage, errors.Join(next.Unread...))
+	if err == nil && len(next.ImageErrors) > 0 {
+		err = fmt.Errorf("%w: %w", rollout.ErrImage, errors.Join(next.ImageErrors...))
 	}
 	return next, err
 }
@@ -147,9 +147,9 @@ func (a Arguments) ReplacementBlocker(running Services, applied string) string {
 	}
 
 	for _, s := range running.Sorted() {
-		next := s.Facts.Database
+		next := s.ImageInfo.Database
 		next.Version = a.Overrides[s.Name].UpgradeTo
-		if s.Facts.Precedes(next) {
+		if s.ImageInfo.Precedes(next) {
 			return "upgrade the database of service " + s.Name
 		}
 	}

@@ -30,8 +30,8 @@ type stackWorkload struct {
 	next    *model // the planned state; nil in a refresh or a destroy
 	state   *model // the prior state; nil in a creation
 	private workload.Private
-	memory  stack.Memory // the stack as it was last read from the server, decoded from private
-	change  stack.Change // set by Goal
+	memory  stack.PrivateState // the stack as it was last read from the server, decoded from private
+	change  stack.Change       // set by Goal
 }
 
 // Open implements workload.Opener.
@@ -67,7 +67,7 @@ func (o *stackWorkload) mayMoveVolumes() bool {
 	if o.next == nil || o.memory.Cluster == nil {
 		return false
 	}
-	nodeWithVolumes := o.memory.Cluster.Data
+	nodeWithVolumes := o.memory.Cluster.DataNode
 	return nodeWithVolumes != "" && nodeWithVolumes != o.next.Node.ValueString()
 }
 
@@ -81,7 +81,7 @@ func (o *stackWorkload) Goal(ctx context.Context, written tfsdk.Config) (goal op
 		return goal, diags
 	}
 
-	arguments.Packed = argument.Pack(written) // stored on the instances, for a later import
+	arguments.Serialized = argument.Pack(written) // stored on the instances, for a later import
 	draft, more := loadDraft(ctx, arguments, o.memory)
 	o.hideSecrets(ctx, o.state, draft)
 	if diags.Append(more...); diags.HasError() {
@@ -106,7 +106,7 @@ func (o *stackWorkload) Goal(ctx context.Context, written tfsdk.Config) (goal op
 	if err != nil {
 		return goal, append(diags, o.diagnoseCheckError(ctx, name, err))
 	}
-	if imageErrors := work.Unread; len(imageErrors) > 0 {
+	if imageErrors := work.ImageErrors; len(imageErrors) > 0 {
 		diags.AddError("Image not available",
 			fmt.Sprintf("Stack %q: %s\n\nNothing was changed.\n\n%s", name, outcome.Cause(errors.Join(imageErrors...)), unreadableImageAdvice(imageErrors...)))
 	}
@@ -192,8 +192,8 @@ func (o *stackWorkload) Removal(ctx context.Context) (operation.Removal, diag.Di
 	removal.Images = map[string]string{}
 	removal.Named = map[string]string{} // the Incus names of the named volumes, by their Docker names
 	for _, s := range all.Sorted() {
-		maps.Copy(removal.Named, s.Named)
-		removal.Images[s.Seen.Name] = s.Image // by the name of the App that runs the service
+		maps.Copy(removal.Named, s.NamedVolumes)
+		removal.Images[s.Observed.Name] = s.Image // by the name of the App that runs the service
 	}
 	return removal, nil
 }

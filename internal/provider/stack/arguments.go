@@ -97,10 +97,10 @@ func (m *model) network(project string) network.Network {
 
 // readNetwork reads the arguments listen_address, uplink and subnet.
 func (d *argumentReader) readNetwork() {
-	d.Listen = d.Text("listen_address", d.config.ListenAddress)
-	if d.Listen != "" {
-		if ip, err := netip.ParseAddr(d.Listen); err != nil || !ip.Is4() || !ip.IsGlobalUnicast() {
-			d.Refuse(path.Root("listen_address"), "Invalid listen address", "%q is not an IPv4 address that clients can reach, such as 203.0.113.7.", d.Listen)
+	d.ListenAddress = d.Text("listen_address", d.config.ListenAddress)
+	if d.ListenAddress != "" {
+		if ip, err := netip.ParseAddr(d.ListenAddress); err != nil || !ip.Is4() || !ip.IsGlobalUnicast() {
+			d.Refuse(path.Root("listen_address"), "Invalid listen address", "%q is not an IPv4 address that clients can reach, such as 203.0.113.7.", d.ListenAddress)
 		}
 	}
 
@@ -210,7 +210,7 @@ func (m *model) isFullyKnown(ctx context.Context) bool {
 const invalidProject = "Invalid Compose project"
 
 // loadDraft parses the Compose files and returns them together with the arguments, ready for planning. memory is the stack as it was last read.
-func loadDraft(ctx context.Context, a stack.Arguments, memory stack.Memory) (*stack.Draft, diag.Diagnostics) {
+func loadDraft(ctx context.Context, a stack.Arguments, memory stack.PrivateState) (*stack.Draft, diag.Diagnostics) {
 	d, err := stack.Load(ctx, a, memory.Services)
 	if err != nil {
 		return d, loadFailure(a.Input.Name, err)

@@ -59,13 +59,13 @@ func servicesValue(all map[string]entry) types.Map {
 
 // serviceStatus returns the status of a service. That is the status of its first replica with a problem, or else "running" or "completed".
 func serviceStatus(s *stack.Service) string {
-	replicas := replica.Observed(nil, s.Seen, s.Rendered) // nil: without prior values
+	replicas := replica.Observed(nil, s.Observed, s.Rendered) // nil: without prior values
 	if config, _ := s.Config(); len(replicas) < max(len(config.ReplicaList()), 1) {
 		return replica.Missing
 	}
 
 	// Setting running = false has stopped some of the instances, but others still run.
-	isPartlyHalted := s.Seen.Halted() && slices.ContainsFunc(s.Seen.Instances(), (*inventory.Instance).Running)
+	isPartlyHalted := s.Observed.Halted() && slices.ContainsFunc(s.Observed.Instances(), (*inventory.Instance).Running)
 
 	status := replica.Running
 	for _, key := range slices.Sorted(maps.Keys(replicas)) {
@@ -87,14 +87,14 @@ func observedEntries(all stack.Services, project string, prior map[string]entry)
 	entries := map[string]entry{}
 	for appName, s := range all {
 		var instance, address, digest, version string
-		if i := s.Seen.First(); i != nil {
+		if i := s.Observed.First(); i != nil {
 			instance = i.Name
 			address = i.IPv4
 			digest = i.Tags.Digest // Tags is the metadata that the provider has stored on the instance
 			version = i.Tags.Version
 		}
 
-		recordedImage := s.Facts
+		recordedImage := s.ImageInfo
 		entries[s.Name] = entry{
 			"id": types.StringValue(project + "/" + appName), "image": outcome.Text(s.Image), "digest": outcome.Text(cmp.Or(digest, recordedImage.Digest)),
 			"version": outcome.Text(version), "instance": outcome.Text(instance), "address": outcome.Text(address),
@@ -125,7 +125,7 @@ func nodesValue(nodes []string) types.List {
 func markUnreachable(services types.Map, all stack.Services) (types.Map, bool) {
 	entries, found := entriesOf(services), false
 	for _, s := range all {
-		if !slices.ContainsFunc(s.Seen.Instances(), func(i *inventory.Instance) bool { return i.Unreachable() }) {
+		if !slices.ContainsFunc(s.Observed.Instances(), func(i *inventory.Instance) bool { return i.Unreachable() }) {
 			continue
 		}
 		found = true

@@ -55,7 +55,7 @@ func (m *model) setPlannedAttributes(c stack.Change, state *model) {
 	m.Endpoints = sortedTexts(endpoints)
 
 	// A stopped service with deferred changes keeps its old ports, which only the server knows.
-	if c.HasWaiting() && state != nil {
+	if c.HasDeferredChanges() && state != nil {
 		m.Endpoints = state.Endpoints
 		if changesAnyService := len(c.Descriptions()) > 0; changesAnyService {
 			m.Endpoints = types.ListUnknown(types.StringType)
@@ -82,7 +82,7 @@ func plannedEntry(c stack.Change, s stack.ServiceChange, prior entry) entry {
 	if s.StaysStopped() && prior != nil {
 		return stoppedEntry(s, prior)
 	}
-	if s.Waits() && prior != nil { // the service's node is offline
+	if s.WaitsForNode() && prior != nil { // the service's node is offline
 		return prior
 	}
 

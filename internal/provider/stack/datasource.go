@@ -87,7 +87,7 @@ func readHealth(ctx context.Context, c *connection.Connection, config tfsdk.Conf
 // checkServiceHealth runs the health check of a service once. A service that is missing, stopped or completed is not checked.
 func checkServiceHealth(ctx context.Context, e *rollout.Engine, s *stack.Service) serviceHealth {
 	want, hasStoredConfig := s.CheckableConfig()
-	hasInstance := s.Seen.First() != nil
+	hasInstance := s.Observed.First() != nil
 	switch status := serviceStatus(s); {
 	case !hasStoredConfig || !hasInstance:
 		return serviceHealth{Status: replica.Missing}
@@ -95,7 +95,7 @@ func checkServiceHealth(ctx context.Context, e *rollout.Engine, s *stack.Service
 		return serviceHealth{Healthy: status == completed, Status: status}
 	}
 
-	switch hasCheck, err := e.CheckNow(ctx, stack.Kind, want, s.Seen); {
+	switch hasCheck, err := e.CheckNow(ctx, stack.ServiceKind, want, s.Observed); {
 	case errors.Is(err, health.ErrRestarting):
 		return serviceHealth{Status: "restarting"}
 	case err != nil:

@@ -25,7 +25,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
-// This file computes the Terraform plan of a stack. The planned values depend on the configuration, the Compose files and stack.Memory, which is the
+// This file computes the Terraform plan of a stack. The planned values depend on the configuration, the Compose files and stack.PrivateState, which is the
 // stack as the last refresh saw it. The change is then checked against the server, which only adds warnings and errors. Configurations with unknown
 // values are handled in unknown.go.
 //
@@ -48,7 +48,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	var (
 		config, next model
 		state        *model
-		memory       stack.Memory
+		memory       stack.PrivateState
 		project      string
 	)
 	resp.Diagnostics.Append(req.Config.Get(ctx, &config)...)
@@ -168,8 +168,8 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 
 // computeChange computes the change that takes the stack from state to the draft d. edited tells whether the arguments or the Compose files have
 // changed since the last apply.
-func (r *Resource) computeChange(d *stack.Draft, state *model, memory stack.Memory, edited bool) stack.Change {
-	d.Drained = r.Connection.Drained
+func (r *Resource) computeChange(d *stack.Draft, state *model, memory stack.PrivateState, edited bool) stack.Change {
+	d.DrainNodes = r.Connection.Drained
 	d.Replaced = r.WasReplaced(d.Input.Name)
 	d.Follow.IsNightlyCheck = r.Connection.ChecksHealth // a plan that checks health should not report that a new build is waiting for min_age
 	prior := state.prior()
@@ -188,7 +188,7 @@ func isMissingFile(file string) bool {
 func differs(next, prior types.String) bool { return !next.IsUnknown() && !next.Equal(prior) }
 
 // announceNewServices records the services that the change creates, so that the plans of Apps that use them don't report them as missing.
-func (r *Resource) announceNewServices(c stack.Change, memory stack.Memory) {
+func (r *Resource) announceNewServices(c stack.Change, memory stack.PrivateState) {
 	for _, s := range c.Services {
 		if !s.Removed() && memory.Services[s.Want.App.Name] == nil {
 			r.Connection.Claims.See(s.Want.App.Name)
@@ -218,7 +218,7 @@ func (r *Resource) reviewChange(ctx context.Context, c stack.Change, next, state
 //
 // The health of a service is not reported if the plan changes its instances. Merely starting an instance does not count as such a change, because the
 // refresh may have seen the instance between a crash and its restart.
-func (r *Resource) healthWarnings(ctx context.Context, c stack.Change, memory stack.Memory) diag.Diagnostics {
+func (r *Resource) healthWarnings(ctx context.Context, c stack.Change, memory stack.PrivateState) diag.Diagnostics {
 	warnings := memory.Services.WrittenFolders(ctx, r.Connection.Client)
 	var poolWarnings diag.Diagnostics
 	needsCheck := map[string]bool{} // by App name: the service should be running and has no known problem
@@ -228,9 +228,9 @@ func (r *Resource) healthWarnings(ctx context.Context, c stack.Change, memory st
 			continue
 		}
 
-		poolWarnings.Append(r.Connection.FullPools(ctx, before.Seen)...)
+		poolWarnings.Append(r.Connection.FullPools(ctx, before.Observed)...)
 		if !s.Plan.ChangesInstances() && !s.IsStopped() {
-			found := r.Connection.Reader.HealthWarnings(ctx, before.Seen)
+			found := r.Connection.Reader.HealthWarnings(ctx, before.Observed)
 			warnings = append(warnings, found...)
 			needsCheck[s.Want.App.Name] = len(found) == 0 && s.Plan.Empty() && !before.Ended
 		}
@@ -241,7 +241,7 @@ func (r *Resource) healthWarnings(ctx context.Context, c stack.Change, memory st
 		w, _ := c.Inspect(ctx, r.Connection.Reader, r.Connection.Client) // even after an error, w may contain some services
 		for _, want := range w.Deployment.Services {
 			if needsCheck[want.App.Name] {
-				warnings = append(warnings, r.Connection.Engine.WarnIfUnhealthy(ctx, stack.Kind, want.DesiredState)...)
+				warnings = append(warnings, r.Connection.Engine.WarnIfUnhealthy(ctx, stack.ServiceKind, want.DesiredState)...)
 			}
 		}
 	}
@@ -311,7 +311,7 @@ func (r *Resource) checkOnServer(ctx context.Context, c stack.Change, next, stat
 		return work.Warnings, diag.Diagnostics{r.diagnoseCheckError(ctx, name, err)}
 	}
 
-	for _, err := range work.Unread { // one error for each image whose metadata could not be read
+	for _, err := range work.ImageErrors { // one error for each image whose metadata could not be read
 		work.Warnings.Addf("Update will fail", "%s %s", outcome.Cause(err), unreadableImageAdvice(err))
 	}
 

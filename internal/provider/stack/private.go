@@ -12,10 +12,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
-// This file stores stack.Memory, which is the stack as it was last read from the server, in Terraform's private state. The observed instances of each
+// This file stores stack.PrivateState, which is the stack as it was last read from the server, in Terraform's private state. The observed instances of each
 // service are stored under separate keys, with the same functions that an App uses.
 
-// memoryKey is the key of stack.Memory in the private state.
+// memoryKey is the key of stack.PrivateState in the private state.
 const memoryKey = "stack"
 
 // servicePrivateState gives one service its own keys in the private state, by appending the name of the service's App to each key.
@@ -34,31 +34,31 @@ func (p servicePrivateState) SetKey(ctx context.Context, key string, value []byt
 	return p.Private.SetKey(ctx, key+"/"+p.app, value)
 }
 
-// loadMemory reads stack.Memory from the private state. The result is empty if nothing usable is stored.
-func loadMemory(ctx context.Context, from workload.Private) (stack.Memory, diag.Diagnostics) {
-	var m stack.Memory
+// loadMemory reads stack.PrivateState from the private state. The result is empty if nothing usable is stored.
+func loadMemory(ctx context.Context, from workload.Private) (stack.PrivateState, diag.Diagnostics) {
+	var m stack.PrivateState
 	found, diags := outcome.Load(ctx, from, memoryKey, &m)
 	if !found {
-		m = stack.Memory{}
+		m = stack.PrivateState{}
 	}
 	for name, s := range m.Services {
 		var more diag.Diagnostics
-		s.Seen, _, more = outcome.LoadObserved(ctx, servicePrivateState{from, name})
+		s.Observed, _, more = outcome.LoadObserved(ctx, servicePrivateState{from, name})
 		diags.Append(more...)
 	}
 
-	if m.Tags == nil { // the records of follow_tags, by image
-		m.Tags = map[string]*follow.Record{}
+	if m.ImageTags == nil { // the records of follow_tags, by image
+		m.ImageTags = map[string]*follow.Record{}
 	}
 	return m, diags
 }
 
 // saveMemory writes m to the private state.
-func saveMemory(ctx context.Context, to workload.Private, m stack.Memory) diag.Diagnostics {
+func saveMemory(ctx context.Context, to workload.Private, m stack.PrivateState) diag.Diagnostics {
 	m.Format = app.Format
 	diags := outcome.Save(ctx, to, memoryKey, m)
 	for name, s := range m.Services {
-		diags.Append(outcome.SaveObserved(ctx, servicePrivateState{to, name}, s.Seen)...)
+		diags.Append(outcome.SaveObserved(ctx, servicePrivateState{to, name}, s.Observed)...)
 	}
 	return diags
 }

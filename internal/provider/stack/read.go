@@ -22,7 +22,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
-// This file reads a stack from the server. The result goes into the computed attributes, and into stack.Memory, the private state from which the next plan is
+// This file reads a stack from the server. The result goes into the computed attributes, and into stack.PrivateState, the private state from which the next plan is
 // computed. Each service runs as one App, and Service.Seen is that App as it was read from the server.
 
 // Refresh implements workload.Workload. It returns the state as read from the server, or nil if the stack no longer exists. It does not read the
@@ -31,7 +31,7 @@ func (o *stackWorkload) Refresh(ctx context.Context) (saved any, diags diag.Diag
 	m := o.state
 	var previousInstances []*inventory.Instance
 	for _, s := range o.memory.Services {
-		previousInstances = append(previousInstances, s.Seen.Instances()...)
+		previousInstances = append(previousInstances, s.Observed.Instances()...)
 	}
 
 	reader := *o.Connection.Reader
@@ -50,13 +50,13 @@ func (o *stackWorkload) Refresh(ctx context.Context) (saved any, diags diag.Diag
 	}
 
 	if all := o.memory.Services.Sorted(); len(all) > 0 {
-		project := all[0].Seen.Project // the listing of the Incus project, which was read along with the services
+		project := all[0].Observed.Project // the listing of the Incus project, which was read along with the services
 		diags.Append(o.RefreshProtection(ctx, m.Name.ValueString(), &m.Protection, m.Rollout, project)...)
 		diags.Append(o.checkFirewallRules(ctx, m, project)...)
 		diags.Append(outcome.Warnings(noun, m.Name.ValueString(), stack.MissingSockets(project, m.Name.ValueString()))...)
 	}
 	for _, s := range o.memory.Services {
-		o.Connection.Reader.MarkUnhealthy(ctx, s.Seen)
+		o.Connection.Reader.MarkUnhealthy(ctx, s.Observed)
 	}
 	diags.Append(o.refreshTags(ctx)...)
 	return m, append(diags, saveMemory(ctx, o.private, o.memory)...)
@@ -136,7 +136,7 @@ func (r *Resource) clusterSettings(m *model) stack.ClusterSettings {
 
 // withCluster returns memory with its Cluster field set, and reads the cluster from the server if necessary. The field is missing for a new stack,
 // and in private state that an earlier release of the provider wrote.
-func (r *Resource) withCluster(ctx context.Context, m *model, d *stack.Draft, memory stack.Memory) (stack.Memory, diag.Diagnostics) {
+func (r *Resource) withCluster(ctx context.Context, m *model, d *stack.Draft, memory stack.PrivateState) (stack.PrivateState, diag.Diagnostics) {
 	if memory.Cluster != nil {
 		return memory, nil
 	}
@@ -161,10 +161,10 @@ func (o *stackWorkload) refreshTags(ctx context.Context) diag.Diagnostics {
 	now := o.Connection.Reader.Clock.Now()
 
 	var warnings app.Warnings
-	queried, records := map[string]bool{}, o.memory.Tags
+	queried, records := map[string]bool{}, o.memory.ImageTags
 	for _, s := range o.memory.Services.Sorted() {
-		source, isInRegistry := follow.SourceOf(o.Connection.Reader, s.Image, stack.Kind)
-		first := s.Seen.First()
+		source, isInRegistry := follow.SourceOf(o.Connection.Reader, s.Image, stack.ServiceKind)
+		first := s.Observed.First()
 		if !o.state.FollowTags.ValueBool() || !isInRegistry || first == nil || queried[s.Image] {
 			continue
 		}
@@ -172,7 +172,7 @@ func (o *stackWorkload) refreshTags(ctx context.Context) diag.Diagnostics {
 		queried[s.Image] = true
 		records[s.Image] = cmp.Or(records[s.Image], &follow.Record{})
 		record := records[s.Image]
-		record.RecordDevices(s.Seen)
+		record.RecordDevices(s.Observed)
 		runningDigest, runningFingerprint := first.Tags.Digest, first.Tags.Image
 		if err := record.Refresh(ctx, source, runningDigest, runningFingerprint); err != nil {
 			warnings = append(warnings, o.TagCheckWarning(s.Image, source, err))

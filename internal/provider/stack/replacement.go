@@ -67,7 +67,7 @@ func (r *Resource) problemsAsUpdate(ctx context.Context, creation stack.Change, 
 	// A creation has no state, so rebuild the prior state from the record that is stored on the instances.
 	prior := stack.Prior{Digest: stored.Digest, RestorePoint: argument.PackedText(stored.Arguments, "restore_point"), Applied: true, Edited: true}
 	d := stack.Draft{Arguments: creation.Arguments, Project: creation.Project}
-	w, err := d.Plan(&prior, stack.Memory{Services: existing, Cluster: cluster}).Inspect(ctx, reader, r.Connection.Client)
+	w, err := d.Plan(&prior, stack.PrivateState{Services: existing, Cluster: cluster}).Inspect(ctx, reader, r.Connection.Client)
 	if err != nil {
 		return nil, err
 	}

@@ -51,9 +51,9 @@ func Restart(ctx context.Context, c *connection.Connection, name string, service
 func restartRequests(all stack.Services, chosen []string) (wants []plan.Request, err error) {
 	stored, _ := all.Stored()
 	for _, s := range all.Sorted() {
-		hasRunningFalse := s.Seen.Halted()
+		hasRunningFalse := s.Observed.Halted()
 		// Rolling back an interrupted apply may have to stop the other services too, so no service is restarted until that is done.
-		if s.Seen.WasInterrupted() && !hasRunningFalse {
+		if s.Observed.WasInterrupted() && !hasRunningFalse {
 			return nil, errors.New("an apply was interrupted. Apply again first")
 		}
 
@@ -70,7 +70,7 @@ func restartRequests(all stack.Services, chosen []string) (wants []plan.Request,
 		}
 		want := plan.Request{DesiredState: config}
 		want.Rollout.ClientWait = argument.PackedClientWait(stored.Arguments)
-		if len(s.Seen.Replicas) > 1 {
+		if len(s.Observed.Replicas) > 1 {
 			want.Stack = plan.StackRolling // the strategy in which the service keeps serving
 		}
 		wants = append(wants, want)

@@ -43,7 +43,7 @@ func (m *model) rolloutPolicy(ctx context.Context) plan.Policy {
 // unknown only for a new stack or if the apply may delete a restore point, because Terraform shows every element of a list that becomes unknown as
 // removed.
 func (m *model) plannedRestorePoints(ctx context.Context, c stack.Change, state *model) types.List {
-	count, known := c.NewPoints()
+	count, known := c.NewRestorePoints()
 	if !known || state == nil || m.rolloutPolicy(ctx).KeepSnapshots < state.rolloutPolicy(ctx).KeepSnapshots {
 		return types.ListUnknown(types.StringType)
 	}

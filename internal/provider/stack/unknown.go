@@ -29,7 +29,7 @@ type partialPlanner struct {
 	unknown argument.Unknowns
 	assumed model  // the configuration, with unknown values taken from the state or left out; see argument.AssumeUnknowns
 	state   *model // nil for a new stack
-	memory  stack.Memory
+	memory  stack.PrivateState
 }
 
 // trialPlan is the result of planning with assumed values.
@@ -42,7 +42,7 @@ type trialPlan struct {
 
 // planWithUnknowns checks a configuration with unknown values, and sets those attributes of next that do not depend on the unknown values.
 func (r *Resource) planWithUnknowns(
-	ctx context.Context, req resource.ModifyPlanRequest, next, state *model, memory stack.Memory,
+	ctx context.Context, req resource.ModifyPlanRequest, next, state *model, memory stack.PrivateState,
 ) (app.Warnings, diag.Diagnostics) {
 	config, unknown := argument.AssumeUnknowns(req.Config, req.State.Raw)
 	p := &partialPlanner{Resource: r, unknown: unknown, state: state, memory: memory}

@@ -60,7 +60,7 @@ func (m *model) importsData() bool {
 
 // readVolumes validates the argument `volumes` and stores the settings by normalized key. Two spellings of the same key are an error.
 func (d *argumentReader) readVolumes(ctx context.Context) {
-	d.Storage = map[string]stack.Storage{}
+	d.VolumeSettings = map[string]stack.Storage{}
 	d.Input.ShareSafe = map[string]string{}
 	elements := d.config.Volumes.Elements()
 	for _, name := range slices.Sorted(maps.Keys(elements)) {
@@ -70,22 +70,22 @@ func (d *argumentReader) readVolumes(ctx context.Context) {
 			continue
 		}
 
-		s := stack.Storage{Written: name, Size: settings.Size.ValueString(), Pool: settings.Pool.ValueString(), From: settings.ImportFrom.ValueString()}
-		s.Local = settings.Local.ValueString()
-		s.Accepts = settings.AcceptData.ValueString()
+		s := stack.Storage{UserKey: name, Size: settings.Size.ValueString(), Pool: settings.Pool.ValueString(), ImportFrom: settings.ImportFrom.ValueString()}
+		s.LocalReason = settings.Local.ValueString()
+		s.AcceptData = settings.AcceptData.ValueString()
 		d.Input.ShareSafe[key] = settings.ShareSafe.ValueString()
-		if other, duplicate := d.Storage[key]; duplicate {
-			d.Refuse(at, "Invalid volume", "%q and %q are the same volume. Remove one of the two.", other.Written, name)
+		if other, duplicate := d.VolumeSettings[key]; duplicate {
+			d.Refuse(at, "Invalid volume", "%q and %q are the same volume. Remove one of the two.", other.UserKey, name)
 		}
-		d.Storage[key] = s
+		d.VolumeSettings[key] = s
 
-		if s.From == "" {
+		if s.ImportFrom == "" {
 			continue
 		}
-		isServerFolder := path.IsAbs(s.From) && path.Clean(s.From) != "/"
-		if s.From != stack.FromDocker && !deploy.IsArchive(s.From) && !isServerFolder {
+		isServerFolder := path.IsAbs(s.ImportFrom) && path.Clean(s.ImportFrom) != "/"
+		if s.ImportFrom != stack.FromDocker && !deploy.IsArchive(s.ImportFrom) && !isServerFolder {
 			d.Refuse(at.AtName("import_from"), "Invalid volume", "import_from is %q. Write the absolute path of a folder on the Incus server, "+
-				"the path of a local file that ends with .tar, .tar.gz or .tgz, or \"docker\".", s.From)
+				"the path of a local file that ends with .tar, .tar.gz or .tgz, or \"docker\".", s.ImportFrom)
 		}
 		d.Input.Imported = append(d.Input.Imported, key)
 	}
