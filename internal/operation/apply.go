@@ -92,8 +92,8 @@ type Goal struct {
 	Stack *stack.Work
 	App   *plan.Request
 
-	Backup      recovery.Intent
-	SandboxLeft bool // the last refresh found a sandbox that an earlier apply left behind
+	Backup             recovery.Intent
+	HasLeftoverSandbox bool // the last refresh found a sandbox that an earlier apply left behind
 }
 
 // requests returns the request for each service of a stack, or the single request of an App.
@@ -119,7 +119,7 @@ func (goal Goal) kind() workloadScope {
 
 // mayHaveTemporaries reports whether this apply or an earlier one may create temporary objects, such as sandboxes and helper containers.
 func (goal Goal) mayHaveTemporaries() bool {
-	if goal.Stack != nil || goal.SandboxLeft {
+	if goal.Stack != nil || goal.HasLeftoverSandbox {
 		return true
 	}
 
@@ -160,8 +160,8 @@ type Report struct {
 	Err       error // the first failure; it contains a *rollout.Failure
 }
 
-// Remains reports whether the resource must be saved to state although its creation failed, because the failure has left instances behind.
-func (r Report) Remains() bool {
+// MustSaveState reports whether the resource must be saved to state although its creation failed, because the failure has left instances behind.
+func (r Report) MustSaveState() bool {
 	return slices.ContainsFunc(r.Results, func(result rollout.Result) bool { return result.Remains(r.Err) })
 }
 

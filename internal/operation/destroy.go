@@ -23,7 +23,7 @@ type Removal struct {
 	// HasTemporaries is set for an App whose applies may have created temporary objects, such as a sandbox. For a stack, that is always assumed.
 	HasTemporaries bool
 	Successor      *Successor                       // the workload that Terraform creates next; nil unless the destroy is part of a replacement
-	Named          map[string]string                // the Incus name of each named volume of a stack, keyed by its name in Docker
+	DockerVolumes  map[string]string                // the Incus name of each named volume of a stack, keyed by its name in Docker
 	SharesNetwork  bool                             // a service shares a network with other stacks
 	ImageOf        func(*inventory.Instance) string // returns the name of an instance's image, or "" if it is unknown
 }
@@ -101,7 +101,7 @@ func destroyApps(ctx context.Context, e *rollout.Engine, removal Removal) (warni
 		return nil, err
 	}
 	if e.HasHeir && w.IsStack { // the successor takes over the volumes
-		if err := deploy.RecordNames(ctx, e, w, removal.Named); err != nil {
+		if err := deploy.RecordNames(ctx, e, w, removal.DockerVolumes); err != nil {
 			return nil, failureBeforeChange(removal.Owner, "prepare its replacement", err)
 		}
 	}

@@ -154,7 +154,7 @@ func (o *stackWorkload) Record(ctx context.Context, report operation.Report) (sa
 		o.next.RecordDrill(report)
 	case o.state != nil: // a failed update keeps the previous arguments
 		o.next = &observed
-	case !report.Remains() || o.memory.Services.Empty(): // a failed creation that has left nothing behind
+	case !report.MustSaveState() || o.memory.Services.Empty(): // a failed creation that has left nothing behind
 		return nil, diags
 	default: // a failed creation that has left instances behind
 		o.next.Services = observed.Services // the services that exist, instead of the planned ones
@@ -190,9 +190,9 @@ func (o *stackWorkload) Removal(ctx context.Context) (operation.Removal, diag.Di
 	removal.ImageOf = w.ImageOf
 	removal.SharesNetwork = w.SharesNetwork
 	removal.Images = map[string]string{}
-	removal.Named = map[string]string{} // the Incus names of the named volumes, by their Docker names
+	removal.DockerVolumes = map[string]string{} // the Incus names of the named volumes, by their Docker names
 	for _, s := range all.Sorted() {
-		maps.Copy(removal.Named, s.NamedVolumes)
+		maps.Copy(removal.DockerVolumes, s.NamedVolumes)
 		removal.Images[s.Observed.Name] = s.Image // by the name of the App that runs the service
 	}
 	return removal, nil

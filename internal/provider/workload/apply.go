@@ -125,7 +125,7 @@ func (o *opened) Record(ctx context.Context, report operation.Report) (saved any
 		o.next.SetReplicas(replica.Settled(o.next.Replicas(), result.App))
 		o.next.Shared().RecordDrill(report)
 		o.noteReturn(result)
-	case o.state == nil && report.Remains():
+	case o.state == nil && report.MustSaveState():
 		o.observed(ctx, o.next, d, result.App, result.App)
 	case o.state == nil, result.App.Replicas == nil: // the apply may have failed without reading the workload
 		return nil, diags

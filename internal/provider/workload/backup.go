@@ -72,7 +72,7 @@ func (p *Protection) PlanDrill(prior Protection, postpone bool) {
 
 // BackupGoal returns the backup and sandbox work for an apply, given the planned attributes p and their prior values.
 func (p Protection) BackupGoal(prior Protection) operation.Goal {
-	return operation.Goal{SandboxLeft: !prior.Sandbox.IsNull(), Backup: recovery.Intent{
+	return operation.Goal{HasLeftoverSandbox: !prior.Sandbox.IsNull(), Backup: recovery.Intent{
 		Policy: p.backupPolicy(), Before: prior.backupPolicy(), FirstDrill: prior.Drill.IsNull() && !p.Drill.IsNull(),
 		Drills: prior.Drill.ValueString() == recovery.Due && p.Drill.ValueString() == recovery.Passed,
 	}}
