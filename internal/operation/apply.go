@@ -123,7 +123,7 @@ func (goal Goal) mayHaveTemporaries() bool {
 		return true
 	}
 
-	hasBackup := goal.Backup.To != "" || goal.Backup.Before.To != ""
+	hasBackup := goal.Backup.To != "" || goal.Backup.PriorPolicy.To != ""
 	return hasBackup || goal.App.Rollout.Rehearse || goal.mayDuplicateVolumeNames()
 }
 

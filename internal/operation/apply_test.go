@@ -72,7 +72,7 @@ func TestWhenAnAbandonedCopyMayStartAgain(t *testing.T) {
 		{"if it has not begun", true, []rollout.Result{{App: running}}, rollout.ErrImage, true},
 	} {
 		o := &operation{Report: Report{Results: c.results, Err: c.err}}
-		o.Backup.LostData = c.lostData
+		o.Backup.HasLostDataNode = c.lostData
 		if got := o.needsAbandonedInstances(); got != c.want {
 			t.Errorf("%s: it may start: %t", c.what, got)
 		}

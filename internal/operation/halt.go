@@ -31,7 +31,7 @@ func Halt(ctx context.Context, e *rollout.Engine, removal Removal, policy recove
 		}
 	}
 
-	backup := recovery.Halted{Policy: policy, Images: removal.Images}
+	backup := recovery.HaltedPolicy{Policy: policy, Images: removal.Images}
 	if err := backup.Check(ctx, e, removal.Owner); err != nil {
 		return nil, failureBeforeChange(removal.Owner, "prepare its backup", err)
 	}

@@ -94,7 +94,7 @@ func checkBuildForData(ctx context.Context, e *rollout.Engine, goal Goal) (all [
 	}
 
 	request := *goal.App // a copy, because Inherit writes the chosen build into it
-	warnings, err := follow.Inherit(ctx, e, &request, goal.Backup.Restores())
+	warnings, err := follow.Inherit(ctx, e, &request, goal.Backup.RequestsRestore())
 	if errors.Is(err, inventory.ErrRefused) {
 		return []inventory.Problem{{Err: err}}, nil
 	}

@@ -32,7 +32,7 @@ func retireAbandoned(ctx context.Context, o *operation) error {
 
 // giveUpMove ends an interrupted move whose old node is lost, so that a restore from a backup can reuse the names of the volumes.
 func giveUpMove(ctx context.Context, o *operation) error {
-	if !o.Backup.LostData {
+	if !o.Backup.HasLostDataNode {
 		return nil
 	}
 
@@ -131,7 +131,7 @@ func (o *operation) needsAbandonedInstances() bool {
 	}
 
 	// The rollout has started and the data is not on the lost node, so the instances on the other nodes carry on without that node.
-	if o.Results != nil && !o.Backup.LostData {
+	if o.Results != nil && !o.Backup.HasLostDataNode {
 		return false
 	}
 

@@ -52,7 +52,7 @@ func restoreBackup(ctx context.Context, o *operation) error {
 	}
 
 	if o.Stack == nil {
-		*o.App = o.recoveryJob.WithBuild(*o.App)
+		*o.App = o.recoveryJob.WithRestoredBuild(*o.App)
 		return nil
 	}
 
@@ -61,7 +61,7 @@ func restoreBackup(ctx context.Context, o *operation) error {
 		return nil
 	}
 
-	restored, err := o.Stack.OnRestoredData(ctx, o.engine, o.recoveryJob.WithBuild)
+	restored, err := o.Stack.OnRestoredData(ctx, o.engine, o.recoveryJob.WithRestoredBuild)
 	if err != nil {
 		return &rollout.Failure{Kind: err, App: o.owner(), Doing: "start on the restored data", Cause: err, Now: []string{"The restored volumes are kept."}}
 	}
@@ -226,7 +226,7 @@ func clearHaltedBackup(ctx context.Context, o *operation) error {
 	defer stop()
 
 	for _, result := range o.Results {
-		if err := recovery.EndHalted(ctx, o.engine, result.App); err != nil {
+		if err := recovery.ClearHaltedPolicy(ctx, o.engine, result.App); err != nil {
 			o.Warnings.Addf("Cleanup incomplete", "%s. Until its next update, it has the backup of running = false.", err)
 		}
 	}

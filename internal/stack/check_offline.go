@@ -163,7 +163,7 @@ func (c Change) lostVolumes(current deployed) (names []string) {
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
-// losesData reports whether the stack has lost volumes together with a node. It is the value of Work.LostData.
+// losesData reports whether the stack has lost volumes together with a node. It is the value of Work.HasLostDataNode.
 func (c Change) losesData(current deployed) bool {
 	return len(c.lostVolumes(current)) > 0 && (c.abandonsNode() || c.spansCluster)
 }

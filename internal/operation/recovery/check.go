@@ -35,13 +35,13 @@ func (j *Job) Check(ctx context.Context) ([]inventory.Problem, error) {
 	}
 
 	all, err := j.coverageProblems(ctx)
-	if err == nil && (j.Drills || j.FirstDrill) {
+	if err == nil && (j.RunsDrill || j.EnablesDrills) {
 		var more []inventory.Problem
 		const noPool = "" // a check creates no volume
 		more, err = j.drillSandbox(noPool).Check(ctx)
 		all = append(all, more...)
 	}
-	if j.Drills {
+	if j.RunsDrill {
 		all = append(all, inventory.Warning("Drill is due", "at its end, this apply restores the latest backup into a sandbox, "+
 			"and runs the health checks there"))
 	}
@@ -60,11 +60,11 @@ func (j *Job) previewRestore(ctx context.Context) []inventory.Problem {
 		return []inventory.Problem{{WarningTitle: "Update will fail", Err: err}}
 	}
 
-	if j.Restores() && !s.isServing && len(j.Folders) > 0 {
+	if j.RequestsRestore() && !s.isServing && len(j.Folders) > 0 {
 		all = append(all, inventory.Warning("Folders will be restored", "the apply can restore the files that are missing in %s, and overwrites none. "+
 			"Mount their disks first", inventory.Joined(j.Folders)))
 	}
-	return append(all, s.noEffectWarnings(j.Before)...)
+	return append(all, s.noEffectWarnings(j.PriorPolicy)...)
 }
 
 // previewVolumeRestore describes from which backup the volumes will be restored, for restore_point or for backup.restore.
@@ -75,7 +75,7 @@ func (j *Job) previewVolumeRestore(ctx context.Context, s groupState) ([]invento
 		return []inventory.Problem{s.emptyStartWarning()}, nil
 	case agentErr != nil && id != "":
 		return []inventory.Problem{deferredLookupWarning(id)}, nil
-	case agentErr != nil && j.Restores() && s.reasonNotToRestore() == "":
+	case agentErr != nil && j.RequestsRestore() && s.reasonNotToRestore() == "":
 		return []inventory.Problem{deferredLookupWarning(j.Restore)}, nil
 	case agentErr != nil:
 		return nil, nil
@@ -98,7 +98,7 @@ func (j *Job) previewVolumeRestore(ctx context.Context, s groupState) ([]invento
 		return nil, err
 	}
 	all := s.restoreWarnings(opened, planTitles)
-	if j.LostData { // the node with the data is lost, so add the backup's age to the first warning, which names the backup
+	if j.HasLostDataNode { // the node with the data is lost, so add the backup's age to the first warning, which names the backup
 		age := strings.TrimSpace(humanize.RelTime(opened.Time, j.Engine.Clock.Now(), "", "")) // without a suffix such as "ago"
 		all[0].Err = fmt.Errorf("%w. The backup's age is %s, and it lacks all that was written since", all[0].Err, strings.Replace(age, "now", "0 seconds", 1))
 	}
@@ -129,7 +129,7 @@ func (j *Job) coverageProblems(ctx context.Context) ([]inventory.Problem, error)
 		return []inventory.Problem{{Err: rejection}}, nil
 	}
 
-	if err := cmp.Or(j.checkScope(ctx), j.checkRepositories(project, j.Before.Scope)); errors.Is(err, inventory.ErrRefused) {
+	if err := cmp.Or(j.checkScope(ctx), j.checkRepositories(project, j.PriorPolicy.Scope)); errors.Is(err, inventory.ErrRefused) {
 		return []inventory.Problem{{Err: err}}, nil
 	} else if err != nil {
 		return nil, err

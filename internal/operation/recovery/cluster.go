@@ -38,7 +38,7 @@ func (j *Job) checkCluster() error {
 
 // checkArchive rejects the creation of a copy (backup.from) that would write into the archive of the original App.
 func (j *Job) checkArchive() error {
-	if j.archiveSetting() != "" && j.From != "" && j.Restores() && !j.isServing() {
+	if j.archiveSetting() != "" && j.From != "" && j.RequestsRestore() && !j.isServing() {
 		return validationError("a copy with backup.from would write into the archive of the original, because it has %s. "+
 			"Create it without that setting, and then give it an archive of its own", j.archiveSetting())
 	}
@@ -82,7 +82,7 @@ func (j *Job) checkAgentsSupportClusters(ctx context.Context) error {
 // archiveWarnings warns that a restored App would write a second history into its archive, starting from an earlier point.
 func (j *Job) archiveWarnings() []inventory.Problem {
 	returnsToRestorePoint := j.Wants[0].GoesBackTo(j.Wants[0].Prior.App) != ""
-	restores := returnsToRestorePoint || (j.Restores() && !j.isServing())
+	restores := returnsToRestorePoint || (j.RequestsRestore() && !j.isServing())
 	if !restores || j.archiveSetting() == "" {
 		return nil
 	}

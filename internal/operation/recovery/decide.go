@@ -80,7 +80,7 @@ func (s groupState) choose(c catalog) (*backup.Snapshot, error) {
 			return nil, validationError("an earlier apply has restored backup %s. To use another one, first delete the volumes %s",
 				begun, describeVolumes(s.restoringVolumes))
 		}
-	case len(own) == 0 && !s.Restores(): // the first start of a new group
+	case len(own) == 0 && !s.RequestsRestore(): // the first start of a new group
 		return nil, nil
 	case len(own) > 0 && len(s.dataVolumes) > 0:
 		// The group has data, so this backup is never restored. It only shows whether a missing volume used to have data. Prefer the newest backup from
@@ -110,7 +110,7 @@ func (s groupState) shouldRestore(opened *openedBackup) (bool, error) {
 			"To restore all, rename or delete these volumes. To go on without the backup, set backup.restore = %q",
 			describeVolumes(s.dataVolumes), opened.Volumes[firstNeeded].Name, opened, None)
 	case len(s.restoringVolumes) > 0: // continue the interrupted restore
-	case !s.Restores(): // the group has no data, and the user has not chosen whether to restore
+	case !s.RequestsRestore(): // the group has no data, and the user has not chosen whether to restore
 		return false, validationError(
 			"it would start without its data, but the repository has %s. Set backup.restore = %q to restore that, or %q to start empty",
 			opened, Latest, None)

@@ -33,7 +33,7 @@ func (s groupState) actionFor(folder folderState, from backup.Snapshot, withVolu
 	ofThisServer := from.Origin == s.localOrigin
 	isCopy := ofThisServer && from.Owner != s.owner                         // a copy beside its original (backup.from), which may still be using the folder
 	isRecovery := withVolumes || (!ofThisServer && len(s.dataVolumes) == 0) // the volumes are restored too, or this is a new server without data
-	restoreRequested := s.Restores() || withVolumes
+	restoreRequested := s.RequestsRestore() || withVolumes
 
 	switch {
 	case !restoreRequested && folder.isLost():
@@ -59,5 +59,5 @@ func (s groupState) requiresFolderComparison(anyVacant bool) bool {
 	if s.Restore == Latest { // this value may be permanent, so it signals a recovery only if the group has no data
 		return len(s.dataVolumes) == 0
 	}
-	return s.Restores() // the user has named a backup
+	return s.RequestsRestore() // the user has named a backup
 }

@@ -52,7 +52,7 @@ func (p Policy) DrillState(agents backup.Agents, project inventory.Project, owne
 
 // Drill runs a drill if one is due, and records its outcome unless the user cancelled the apply. The error is a *rollout.Failure of the kind ErrDrill.
 func (j *Job) Drill(ctx context.Context) (app.Warnings, error) {
-	if !j.Drills {
+	if !j.RunsDrill {
 		return nil, nil
 	}
 

@@ -82,7 +82,7 @@ func (j *Job) openBackup(ctx context.Context, c catalog, s backup.Snapshot) (*op
 		return nil, err
 	}
 
-	if j.Unpinned { // backup.pin_images = false: forget the builds that wrote the data
+	if j.UsesCurrentBuilds { // backup.pin_images = false: forget the builds that wrote the data
 		for n := range m.Apps {
 			m.Apps[n].Digest = ""
 		}

@@ -84,12 +84,12 @@ func (j *Job) compareFolders(ctx context.Context, s groupState, opened *openedBa
 	for _, source := range j.Folders {
 		folder := opened.folder(source)
 		state := folderState{isVacant: slices.Contains(vacant, source)}
-		if folder == nil && state.isVacant && s.Restores() {
+		if folder == nil && state.isVacant && s.RequestsRestore() {
 			if err := j.checkFolderNotInBackup(opened, source); err != nil {
 				return selected, err
 			}
 		}
-		if folder == nil || (folder.Empty && !s.Restores()) { // the backup has no files that the folder could lack
+		if folder == nil || (folder.Empty && !s.RequestsRestore()) { // the backup has no files that the folder could lack
 			continue
 		}
 
@@ -184,7 +184,7 @@ func (j *Job) selectBackupForFolders(ctx context.Context, s groupState) (*opened
 
 	opened, err := j.openBackup(ctx, c, *chosen)
 	// The images must fit the backup only if the group will start on the backup's data.
-	if err != nil || hasOwnData || !s.Restores() {
+	if err != nil || hasOwnData || !s.RequestsRestore() {
 		return opened, err
 	}
 	return opened, j.checkImages(ctx, opened)

@@ -16,21 +16,21 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// Halted is the backup policy of a group that is stopped by running = false. Normally a rollout stores the policy on the instances, where the backup
+// HaltedPolicy is the backup policy of a group that is stopped by running = false. Normally a rollout stores the policy on the instances, where the backup
 // agents read it. A stopped group has no rollout, so its instances get the policy in a separate tag, app.KeyHaltedBackup.
-type Halted struct {
+type HaltedPolicy struct {
 	Policy
 	Images map[string]string // the image of each App in the group as the user wrote it, keyed by App name
 }
 
 // ownsInstance reports whether an instance belongs to the group.
-func (h Halted) ownsInstance(raw incus.Instance) bool {
+func (h HaltedPolicy) ownsInstance(raw incus.Instance) bool {
 	_, listed := h.Images[raw.Config[app.KeyApp]]
 	return listed
 }
 
 // Check returns an error if the agents could not back up the group. The remaining checks of Job.Check run when the group is started again.
-func (h Halted) Check(ctx context.Context, e *rollout.Engine, owner string) error {
+func (h HaltedPolicy) Check(ctx context.Context, e *rollout.Engine, owner string) error {
 	if h.To == "" { // the group has no backups
 		return nil
 	}
@@ -40,7 +40,7 @@ func (h Halted) Check(ctx context.Context, e *rollout.Engine, owner string) erro
 		return err
 	}
 
-	for _, other := range append([]string{h.Project}, h.AlsoIn...) { // the projects of backup.to and backup.also_to
+	for _, other := range append([]string{h.Project}, h.AlsoToProjects...) { // the projects of backup.to and backup.also_to
 		if other != "" && other != e.Incus.Project() {
 			return validationError("backup names a backup in project %q. Each project needs its own homelabops_backup", other)
 		}
@@ -60,7 +60,7 @@ func (h Halted) Check(ctx context.Context, e *rollout.Engine, owner string) erro
 }
 
 // Apply stores the policy on each instance of the group whose current policy differs.
-func (h Halted) Apply(ctx context.Context, e *rollout.Engine) error {
+func (h HaltedPolicy) Apply(ctx context.Context, e *rollout.Engine) error {
 	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
 	if err != nil {
 		return err
@@ -80,7 +80,7 @@ func (h Halted) Apply(ctx context.Context, e *rollout.Engine) error {
 
 // Warnings warns if backups of the stopped group will fail because an earlier apply was interrupted. It ignores a failure to read the server, because
 // the first failed backup reports the problem too.
-func (h Halted) Warnings(ctx context.Context, e *rollout.Engine) app.Warnings {
+func (h HaltedPolicy) Warnings(ctx context.Context, e *rollout.Engine) app.Warnings {
 	if h.To == "" {
 		return nil
 	}
@@ -92,9 +92,9 @@ func (h Halted) Warnings(ctx context.Context, e *rollout.Engine) app.Warnings {
 		"versions, and each backup fails. Apply once without running = false, and then stop it again."}}
 }
 
-// EndHalted removes app.KeyHaltedBackup from an App's instances. It is called after a successful rollout, which has stored the current policy in
+// ClearHaltedPolicy removes app.KeyHaltedBackup from an App's instances. It is called after a successful rollout, which has stored the current policy in
 // app.KeyBackup.
-func EndHalted(ctx context.Context, e *rollout.Engine, a inventory.App) (err error) {
+func ClearHaltedPolicy(ctx context.Context, e *rollout.Engine, a inventory.App) (err error) {
 	for _, i := range a.Instances() {
 		if i.Config[app.KeyHaltedBackup] != "" {
 			err = errors.Join(err, tagHalted(ctx, e, i.Name, i.Description, ""))

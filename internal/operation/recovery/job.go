@@ -45,22 +45,22 @@ type Policy struct {
 	From       string // the owner whose backups are restored; empty for the group's own backups
 	DrillEvery time.Duration
 
-	AlsoIn       []string // the projects of Backup.AlsoTo that the user has specified
-	DrillSees    []string // the server folders that a drill mounts live, instead of restoring them
-	AcceptDamage string   // the ID of a backup that may be restored although it has damaged files
-	Unpinned     bool     // start restored data with the current image builds, not with the builds that wrote it
+	AlsoToProjects    []string // the projects of Backup.AlsoTo that the user has specified
+	DrillSees         []string // the server folders that a drill mounts live, instead of restoring them
+	AcceptDamage      string   // the ID of a backup that may be restored although it has damaged files
+	UsesCurrentBuilds bool     // start restored data with the current image builds, not with the builds that wrote it
 }
 
-// Restores reports whether new volumes get the data of a backup.
-func (p Policy) Restores() bool { return p.Restore != "" && p.Restore != None }
+// RequestsRestore reports whether new volumes get the data of a backup.
+func (p Policy) RequestsRestore() bool { return p.Restore != "" && p.Restore != None }
 
 // Intent describes the backups, restores and drills of an apply.
 type Intent struct {
 	Policy
-	Before     Policy // the policy in the Terraform state
-	Drills     bool   // this apply runs a drill
-	FirstDrill bool   // this apply turns drills on
-	LostData   bool   // the node with a stack's data is lost, although services on other nodes may still run
+	PriorPolicy     Policy // the policy in the Terraform state
+	RunsDrill       bool   // this apply runs a drill
+	EnablesDrills   bool   // this apply turns drills on
+	HasLostDataNode bool   // the node with a stack's data is lost, although services on other nodes may still run
 }
 
 // Job does the backup-related work of one plan or apply. In an apply, its engine must hold the group's locks.
@@ -157,11 +157,11 @@ func (j *Job) validateForApply(ctx context.Context) error {
 		return err
 	}
 
-	if hadAgent := j.isServing() && j.Before.To == j.To; len(j.agents) == 0 && !hadAgent {
+	if hadAgent := j.isServing() && j.PriorPolicy.To == j.To; len(j.agents) == 0 && !hadAgent {
 		return inventory.Refusal("this project has no homelabops_backup named %q. Refer to its id in backup.to", j.To).Err
 	}
 	for _, name := range j.AlsoTo {
-		if j.isServing() && slices.Contains(j.Before.Destinations(), name) {
+		if j.isServing() && slices.Contains(j.PriorPolicy.Destinations(), name) {
 			continue
 		}
 		if agents, err := backup.FindAgents(ctx, j.Engine.PointStore(), name); err != nil || len(agents) == 0 {
@@ -179,9 +179,9 @@ func (j *Job) validateForApply(ctx context.Context) error {
 // Restored reports whether RestoreData has restored the group's data from a backup.
 func (j *Job) Restored() bool { return j.restoredBackup != nil }
 
-// WithBuild pins a request to the image build that wrote the restored data, because the image's tag may point to a newer build by now. The build is
+// WithRestoredBuild pins a request to the image build that wrote the restored data, because the image's tag may point to a newer build by now. The build is
 // pinned only if the request has the same image as the backup.
-func (j *Job) WithBuild(want plan.Request) plan.Request {
+func (j *Job) WithRestoredBuild(want plan.Request) plan.Request {
 	if j.restoredBackup != nil {
 		j.restoredBackup.pinBuild(&want)
 	}

@@ -39,7 +39,7 @@ func (j *Job) groupState() groupState {
 // isServing reports whether the group has an active instance, not counting its upstreams. A stack that has lost the node with its data counts as not
 // serving, so that it can be restored.
 func (j *Job) isServing() bool {
-	return !j.LostData && slices.ContainsFunc(j.live.Instances, func(raw incus.Instance) bool {
+	return !j.HasLostDataNode && slices.ContainsFunc(j.live.Instances, func(raw incus.Instance) bool {
 		isUpstream := j.Wants[0].App.Restore[raw.Config[app.KeyApp]] // j.live includes the upstreams with restore = true
 		return !isUpstream && app.InCurrentFormat(raw.Config)[app.KeyPhase] == string(app.Active)
 	})

@@ -31,7 +31,7 @@ func (j *Job) mountedSources() []string {
 
 // checkScope rejects list entries that would have no effect, such as a folder that the group doesn't mount.
 func (j *Job) checkScope(ctx context.Context) error {
-	for _, project := range j.AlsoIn { // the projects of backup.also_to
+	for _, project := range j.AlsoToProjects { // the projects of backup.also_to
 		if project != j.Engine.Incus.Project() {
 			return validationError("backup.also_to has a backup in project %q. Each project needs its own homelabops_backup", project)
 		}
@@ -113,10 +113,10 @@ func (j *Job) namesUnknownVolume(entry string) bool {
 // checkExclude validates backup.exclude. An unknown volume is an error only in a new entry, and not during a restore: an unmounted volume that was
 // excluded is in no backup, so it is expected to be missing on a new server.
 func (j *Job) checkExclude() error {
-	recovers := j.Restores() && !j.isServing()
+	recovers := j.RequestsRestore() && !j.isServing()
 	for _, entry := range j.Exclude {
 		key, _, _ := strings.Cut(entry, "/")
-		isNew := !recovers && !slices.Contains(j.Before.Exclude, entry)
+		isNew := !recovers && !slices.Contains(j.PriorPolicy.Exclude, entry)
 		switch {
 		case slices.Contains(j.Folders, entry):
 			return validationError("%s is in both backup.folders and backup.exclude. Remove it from both", entry)

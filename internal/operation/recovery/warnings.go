@@ -85,7 +85,7 @@ func deferredLookupWarning(id string) inventory.Problem {
 // noEffectWarnings warns if backup.restore or backup.from has changed, but nothing will be restored.
 func (s groupState) noEffectWarnings(before Policy) []inventory.Problem {
 	changed := s.Restore != before.Restore || s.From != before.From
-	if !changed || !s.Restores() || s.reasonNotToRestore() == "" {
+	if !changed || !s.RequestsRestore() || s.reasonNotToRestore() == "" {
 		return nil
 	}
 

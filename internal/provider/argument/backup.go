@@ -121,7 +121,7 @@ func (r *Reader) Backup(ctx context.Context, object types.Object) (p recovery.Po
 	}
 
 	p.AcceptDamage = r.Text("backup", m.AcceptDamage)
-	p.Unpinned = !r.Bool("backup", m.PinImages, true) // pin_images defaults to true
+	p.UsesCurrentBuilds = !r.Bool("backup", m.PinImages, true) // pin_images defaults to true
 	r.readBackupScope(m, &p)
 	return p
 }

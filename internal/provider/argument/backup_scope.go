@@ -21,7 +21,7 @@ func (r *Reader) readBackupScope(m backupModel, p *recovery.Policy) {
 		name := id
 		if project, rest, is := strings.Cut(id, "/"); is { // an id is "<project>/<name>"
 			name = rest
-			p.AlsoIn = append(p.AlsoIn, project) // the projects of the ids, whose names go into p.AlsoTo
+			p.AlsoToProjects = append(p.AlsoToProjects, project) // the projects of the ids, whose names go into p.AlsoTo
 		}
 		if app.CheckName(name) != nil || name == p.To || slices.Contains(p.AlsoTo, name) {
 			r.rejectBackupField("also_to", "%q is not the id of a homelabops_backup, or is named twice.", id)

@@ -124,7 +124,7 @@ func (m *model) goal(work *stack.Work, state *model) operation.Goal {
 	goal := m.BackupGoal(state.protection())
 	goal.Stack = work
 	goal.Backup.Backup = work.Backup() // the settings in the argument "backup", extended by the stack's folder in shared storage
-	goal.Backup.LostData = work.LostData
+	goal.Backup.HasLostDataNode = work.LostData
 	return goal
 }
 

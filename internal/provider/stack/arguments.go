@@ -68,7 +68,7 @@ func readArguments(ctx context.Context, m *model, project string) (stack.Argumen
 
 	policy := d.Reader.Backup(ctx, m.Backup)
 	d.Arguments.Backup = policy.Backup
-	d.RestoresBackup = policy.Restores()
+	d.RestoresBackup = policy.RequestsRestore()
 	d.StartsEmpty = policy.Restore == recovery.None
 
 	d.readRollout(ctx)

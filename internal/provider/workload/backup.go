@@ -44,7 +44,7 @@ func (p Protection) backupPolicy() recovery.Policy {
 func (p Protection) ExtendTimeouts(l TimeLimits, restorePoint types.String) TimeLimits {
 	policy := p.backupPolicy()
 	restorePointIsBackup := app.BackupID(restorePoint.ValueString()) != ""
-	l.MayCopyData = l.MayCopyData || policy.Restores() || policy.DrillEvery > 0 || restorePointIsBackup
+	l.MayCopyData = l.MayCopyData || policy.RequestsRestore() || policy.DrillEvery > 0 || restorePointIsBackup
 	l.BackupPause = policy.MaxPause
 	return l
 }
@@ -73,8 +73,8 @@ func (p *Protection) PlanDrill(prior Protection, postpone bool) {
 // BackupGoal returns the backup and sandbox work for an apply, given the planned attributes p and their prior values.
 func (p Protection) BackupGoal(prior Protection) operation.Goal {
 	return operation.Goal{HasLeftoverSandbox: !prior.Sandbox.IsNull(), Backup: recovery.Intent{
-		Policy: p.backupPolicy(), Before: prior.backupPolicy(), FirstDrill: prior.Drill.IsNull() && !p.Drill.IsNull(),
-		Drills: prior.Drill.ValueString() == recovery.Due && p.Drill.ValueString() == recovery.Passed,
+		Policy: p.backupPolicy(), PriorPolicy: prior.backupPolicy(), EnablesDrills: prior.Drill.IsNull() && !p.Drill.IsNull(),
+		RunsDrill: prior.Drill.ValueString() == recovery.Due && p.Drill.ValueString() == recovery.Passed,
 	}}
 }
 
