@@ -42,8 +42,8 @@ func (j *Job) drillSandbox(pool string) sandbox.Sandbox {
 		box.Wants = []plan.Request{singleMemberRequest(j.Wants[0])}
 	}
 
-	box.SavedShares = j.backedUpShares()
-	box.StandIn = func(device map[string]string) map[string]string {
+	box.BackedUpShares = j.backedUpShares()
+	box.ReplaceHostPath = func(device map[string]string) map[string]string {
 		if !j.usesStandIn(device["source"]) {
 			return nil
 		}

@@ -28,11 +28,11 @@ type Sandbox struct {
 	Engine *rollout.Engine
 	Wants  []plan.Request // the requests for the live Apps
 	Layout network.Layout // provides the DNS names by which the Apps find each other; empty for a single App
-	// StandIn returns a device to mount instead of one that mounts a path of the server. If StandIn is nil or returns nil, the sandbox mounts the real
+	// ReplaceHostPath returns a device to mount instead of one that mounts a path of the server. If ReplaceHostPath is nil or returns nil, the sandbox mounts the real
 	// path read-only.
-	StandIn func(device map[string]string) map[string]string
-	// SavedShares names the network shares that StandIn may replace too.
-	SavedShares []string
+	ReplaceHostPath func(device map[string]string) map[string]string
+	// BackedUpShares names the network shares that ReplaceHostPath may replace too.
+	BackedUpShares []string
 	// Convert changes the copied volumes as the update would, for example by upgrading a database. owner is the sandbox's name, under which
 	// the copies are found. Convert may be nil.
 	Convert func(ctx context.Context, owner string) error
@@ -44,22 +44,22 @@ type Fill func(ctx context.Context, live restore.Live, names map[string]string) 
 // ErrUnhealthy means that the sandbox itself worked, but the software in it did not become healthy.
 var ErrUnhealthy = errors.New("unhealthy in the sandbox")
 
-// Passage is the result of a sandbox run in which all Apps became healthy.
-type Passage struct {
+// RunResult is the result of a sandbox run in which all Apps became healthy.
+type RunResult struct {
 	Startups string // how long each App took to start, as text for the user
 	Doubts   string // how the Apps' web pages differ from those of the live instances; empty if they don't
 }
 
 // Run creates the sandbox, waits until all Apps have passed their health gates, and deletes the sandbox. The caller must hold the lock of the stack or
 // App, and must have deleted the leftovers of earlier applies with temporary.Sweeper.
-func (s Sandbox) Run(ctx context.Context, fill Fill) (_ Passage, failure *rollout.Failure) {
+func (s Sandbox) Run(ctx context.Context, fill Fill) (_ RunResult, failure *rollout.Failure) {
 	owner := rollout.OwnerOf(s.Wants)
 	t, err := s.prepareTrial(ctx)
 	if err == nil {
 		err = inventory.Errors(t.problems(ctx))
 	}
 	if err != nil {
-		return Passage{}, &rollout.Failure{Kind: err, App: owner, Cause: err}
+		return RunResult{}, &rollout.Failure{Kind: err, App: owner, Cause: err}
 	}
 
 	results, err := t.start(ctx, fill)
@@ -93,7 +93,7 @@ func (s Sandbox) Run(ctx context.Context, fill Fill) (_ Passage, failure *rollou
 	if cleanupErr != nil {
 		failure.Now = []string{fmt.Sprintf("The sandbox %s could not be deleted: %s. The next apply or destroy deletes it.", t.name, cleanupErr)}
 	}
-	return Passage{}, failure
+	return RunResult{}, failure
 }
 
 func isHealthFailure(err error) bool {
@@ -135,7 +135,7 @@ func (t *trial) start(ctx context.Context, fill Fill) ([]rollout.Result, error) 
 }
 
 // summarize describes the results of a successful run for the user.
-func (t *trial) summarize(results []rollout.Result) Passage {
+func (t *trial) summarize(results []rollout.Result) RunResult {
 	var startups, doubts []string
 	for n, result := range results {
 		instances := result.App.Instances()
@@ -153,5 +153,5 @@ func (t *trial) summarize(results []rollout.Result) Passage {
 			startups[len(startups)-1] += " (" + text + ")"
 		}
 	}
-	return Passage{Startups: strings.Join(startups, ", "), Doubts: strings.Join(doubts, "; ")}
+	return RunResult{Startups: strings.Join(startups, ", "), Doubts: strings.Join(doubts, "; ")}
 }

@@ -40,8 +40,8 @@ func (t *trial) seal(appName string, config map[string]string, devices map[strin
 		switch kind := device["type"]; {
 		case kind == "none", kind == "tpm": // harmless, so no override is needed
 		// A server path for which the caller has a replacement, such as the folder that a drill has restored from a backup.
-		case t.StandIn != nil && app.IsHostPath(device) && !mayHaveSockets(device) && t.StandIn(device) != nil:
-			sealed[name] = t.StandIn(device)
+		case t.ReplaceHostPath != nil && app.IsHostPath(device) && !mayHaveSockets(device) && t.ReplaceHostPath(device) != nil:
+			sealed[name] = t.ReplaceHostPath(device)
 		// Any other disk without sockets stays, but read-only.
 		case kind == "disk" && !mayHaveSockets(device):
 			if app.IsHostPath(device) { // not recursive, because mounts below the path would be writable

@@ -72,7 +72,7 @@ func TestWhatASandboxGetsOfEachDevice(t *testing.T) {
 	} {
 		sandbox := newTrial()
 		if c.standIn {
-			sandbox.StandIn = func(device map[string]string) map[string]string {
+			sandbox.ReplaceHostPath = func(device map[string]string) map[string]string {
 				return map[string]map[string]string{"/srv": deviceOf(copied), "/run": deviceOf(copied)}[device["source"]]
 			}
 		}

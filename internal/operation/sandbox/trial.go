@@ -226,13 +226,13 @@ func (t *trial) mount(live renderer.App, a *renderer.App, host toolbox.Host) {
 	}
 }
 
-// replaceShares replaces each network share for which StandIn returns a device with that device.
+// replaceShares replaces each network share for which ReplaceHostPath returns a device with that device.
 func (t *trial) replaceShares(a *renderer.App) {
 	var live []launcher.Share
 	for _, share := range a.Container.Options.Shares {
 		var device map[string]string
-		if slices.Contains(t.SavedShares, share.String()) {
-			device = t.StandIn(map[string]string{"source": share.String(), "path": share.Path, "readonly": strconv.FormatBool(share.ReadOnly)})
+		if slices.Contains(t.BackedUpShares, share.String()) {
+			device = t.ReplaceHostPath(map[string]string{"source": share.String(), "path": share.Path, "readonly": strconv.FormatBool(share.ReadOnly)})
 		}
 		if device == nil {
 			live = append(live, share)
