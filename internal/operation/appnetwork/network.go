@@ -28,8 +28,8 @@ type Network struct {
 	IsNew bool
 }
 
-// Found is the observed state of a network.
-type Found struct {
+// Observed is the observed state of a network.
+type Observed struct {
 	network.ForApps
 	Drifted  bool // an apply would repair something
 	Warnings app.Warnings
@@ -93,12 +93,12 @@ func (s serverState) users() (names []string) {
 }
 
 // Read returns the observed state of the network, or nil if its bridge doesn't exist.
-func (n Network) Read(ctx context.Context) (*Found, error) {
+func (n Network) Read(ctx context.Context) (*Observed, error) {
 	state, err := n.read(ctx)
 	if err != nil || state.bridge == nil {
 		return nil, err
 	}
-	found := &Found{ForApps: state.bridge.ForApps}
+	found := &Observed{ForApps: state.bridge.ForApps}
 
 	set := n.linkSet(state)
 	linksAreOutdated := !set.IsUpToDate()
