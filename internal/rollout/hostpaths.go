@@ -100,7 +100,7 @@ func (r *run) checkHostPaths(ctx context.Context) error {
 			return f
 		}
 
-		optional, err := r.instances.ExcuseMissingPaths(ctx, node, rep.Current, config, devices)
+		optional, err := r.instances.MakeMissingOptional(ctx, node, rep.Current, config, devices)
 		if err != nil {
 			return r.partwayFailure("prepare "+rep.Current.Name+" for a rollback", rep.Current.Name, err)
 		}

@@ -16,8 +16,8 @@ import (
 type Instances interface {
 	Change(ctx context.Context, name string, change func(*incus.Instance) incus.InstancePut) error
 	Tag(ctx context.Context, name, description string, tags map[string]string) error
-	// WhileSteady calls write at a time when Incus is not restarting the instance after a crash.
-	WhileSteady(ctx context.Context, name string, write func() error) error
+	// BetweenRestarts calls write at a time when Incus is not restarting the instance after a crash.
+	BetweenRestarts(ctx context.Context, name string, write func() error) error
 }
 
 // Env holds the clients that a Publisher uses.

@@ -277,7 +277,7 @@ func (p *Publisher) removeDevices(ctx context.Context, i *inventory.Instance, re
 		return o.instance.Name == i.Name && slices.Contains(remove.listeners(), o.port)
 	})
 	p.env.Log(ctx, "close ports of "+i.Name, map[string]any{"devices": slices.Sorted(maps.Keys(remove))})
-	err := p.env.Instances.WhileSteady(ctx, i.Name, func() error { return p.updateDevices(ctx, i, nil, remove) })
+	err := p.env.Instances.BetweenRestarts(ctx, i.Name, func() error { return p.updateDevices(ctx, i, nil, remove) })
 	if !errors.Is(err, incus.ErrNotFound) {
 		return err
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// AddAgain removes the given devices from a running instance and adds them back, so that Incus recreates their firewall rules.
-func (c *Client) AddAgain(ctx context.Context, name string, devices []string) error {
+// ReattachDevices removes the given devices from a running instance and adds them back, so that Incus recreates their firewall rules.
+func (c *Client) ReattachDevices(ctx context.Context, name string, devices []string) error {
 	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout)
 	defer stop()
 

@@ -63,10 +63,10 @@ func (c *Client) MissingHostPath(ctx context.Context, node string, config map[st
 	return "", ""
 }
 
-// ExcuseMissingPaths marks the devices of an instance as optional if their host paths no longer exist, because the instance could not start again
+// MakeMissingOptional marks the devices of an instance as optional if their host paths no longer exist, because the instance could not start again
 // otherwise. It returns the names of those devices. next holds the devices of the instance's replacement, whose paths are skipped because they have
 // already been checked.
-func (c *Client) ExcuseMissingPaths(ctx context.Context, node string, i *inventory.Instance, config map[string]string, next map[string]map[string]string,
+func (c *Client) MakeMissingOptional(ctx context.Context, node string, i *inventory.Instance, config map[string]string, next map[string]map[string]string,
 ) ([]string, error) {
 	unchecked := maps.Clone(i.Devices)
 	// The launcher (the provider's program that starts the container's software) waits for some devices itself. Those were made optional in Incus, so

@@ -15,12 +15,12 @@ import (
 // restartLikelyWithin is how long after an automatic restart an instance is considered likely to crash again.
 const restartLikelyWithin = time.Minute
 
-// WhileSteady calls write, which changes the instance, at a time when Incus is not restarting the instance after a crash. If a restart is likely, it
+// BetweenRestarts calls write, which changes the instance, at a time when Incus is not restarting the instance after a crash. If a restart is likely, it
 // turns off automatic restarts for the duration of the call.
 //
 // Incus 7.0 accepts a change during such a restart, but starts the instance with its previous devices. A proxy device that the change removed is then
 // never stopped, and keeps its port even after the instance is deleted.
-func (c *Client) WhileSteady(ctx context.Context, name string, write func() error) error {
+func (c *Client) BetweenRestarts(ctx context.Context, name string, write func() error) error {
 	raw, _, err := c.Incus.GetInstance(ctx, name)
 	if err != nil {
 		return err

@@ -16,16 +16,16 @@ import (
 // stoppedTries limits the attempts of WhileStopped.
 const stoppedTries = 3
 
-// Starts holds the time of each instance's latest start, keyed by instance name.
-type Starts map[string]time.Time
+// StartTimes holds the time of each instance's latest start, keyed by instance name.
+type StartTimes map[string]time.Time
 
 // Equal reports whether the start times are the same, which means that no instance has started between the two readings.
-func (s Starts) Equal(other Starts) bool { return maps.EqualFunc(s, other, time.Time.Equal) }
+func (s StartTimes) Equal(other StartTimes) bool { return maps.EqualFunc(s, other, time.Time.Equal) }
 
 // HaveEnded reports whether all processes of the instances have ended, even if Incus is still completing the stop. If so, it also returns their start
 // times.
-func (c *Client) HaveEnded(ctx context.Context, names []string) (Starts, bool) {
-	starts := Starts{}
+func (c *Client) HaveEnded(ctx context.Context, names []string) (StartTimes, bool) {
+	starts := StartTimes{}
 	for _, name := range names {
 		raw, _, err := c.Incus.GetInstance(ctx, name)
 		if err != nil {
@@ -41,7 +41,7 @@ func (c *Client) HaveEnded(ctx context.Context, names []string) (Starts, bool) {
 
 // WhileStopped stops the instances and calls take, which takes the snapshots. If an instance has run during that call, it calls discard to delete the
 // snapshots, and tries again.
-func (c *Client) WhileStopped(ctx context.Context, names []string, take func(Starts) error, discard func() error) error {
+func (c *Client) WhileStopped(ctx context.Context, names []string, take func(StartTimes) error, discard func() error) error {
 	for try := 1; ; try++ {
 		before, err := c.stopRunning(ctx, names)
 		if err == nil {
@@ -67,8 +67,8 @@ func (c *Client) WhileStopped(ctx context.Context, names []string, take func(Sta
 }
 
 // stopRunning stops every instance that is not stopped yet, and returns the start times of all instances.
-func (c *Client) stopRunning(ctx context.Context, names []string) (Starts, error) {
-	starts := Starts{}
+func (c *Client) stopRunning(ctx context.Context, names []string) (StartTimes, error) {
+	starts := StartTimes{}
 	for _, name := range names {
 		raw, _, err := c.Incus.GetInstance(ctx, name)
 		if err == nil && raw.Status != incus.StatusStopped {

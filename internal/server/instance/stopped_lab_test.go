@@ -26,7 +26,7 @@ func TestLabStartDuringTheSnapshotsIsNoticed(t *testing.T) {
 	}
 	c := &instance.Client{Incus: client, Clock: retry.SystemClock{}, Log: func(context.Context, string, map[string]any) {}}
 	taken, discarded := 0, 0
-	err = c.WhileStopped(t.Context(), []string{"db"}, func(instance.Starts) error {
+	err = c.WhileStopped(t.Context(), []string{"db"}, func(instance.StartTimes) error {
 		switch taken++; taken {
 		case 1:
 			return c.Start(t.Context(), "db")

@@ -87,7 +87,7 @@ func (all Losses) Repair(ctx context.Context, server Networks, instances *instan
 		}
 	}
 	for name, lost := range devices {
-		if err := instances.AddAgain(ctx, name, lost); err != nil {
+		if err := instances.ReattachDevices(ctx, name, lost); err != nil {
 			errs = append(errs, fmt.Errorf("could not restore the ports of %s: %w", name, err))
 		}
 	}

@@ -35,7 +35,7 @@ func (s *Store) TakeBeside(ctx context.Context, p Point, users Users, early Earl
 	discard := func() error {
 		return p.forEachVolume(func(v Volume) error { return s.Volumes.DeleteSnapshot(ctx, v.location(), v.Name, p.Name) })
 	}
-	take := func(starts instance.Starts) error {
+	take := func(starts instance.StartTimes) error {
 		if !early.isStillValid(p, starts) {
 			if early.mayHaveSnapshots {
 				if err := discard(); err != nil {
@@ -55,9 +55,9 @@ func (s *Store) TakeBeside(ctx context.Context, p Point, users Users, early Earl
 
 // EarlySnapshots describes the snapshots that TakeEarly has taken. The zero value means that there are none.
 type EarlySnapshots struct {
-	mayHaveSnapshots bool            // some snapshots may exist
-	volumes          []Volume        // the volumes that have a snapshot; nil unless all snapshots were taken
-	starts           instance.Starts // the last start times of the stopped instances, read before the snapshots
+	mayHaveSnapshots bool                // some snapshots may exist
+	volumes          []Volume            // the volumes that have a snapshot; nil unless all snapshots were taken
+	starts           instance.StartTimes // the last start times of the stopped instances, read before the snapshots
 }
 
 // TakeEarly takes the snapshots of a restore point ahead of TakeBeside, while Incus is still stopping instances whose processes have already ended.
@@ -74,7 +74,7 @@ func (s *Store) TakeEarly(ctx context.Context, p Point, users Users) EarlySnapsh
 }
 
 // isStillValid reports whether the early snapshots can be used for p: they cover the same volumes, and no instance has started since.
-func (e EarlySnapshots) isStillValid(p Point, now instance.Starts) bool {
+func (e EarlySnapshots) isStillValid(p Point, now instance.StartTimes) bool {
 	return e.volumes != nil && slices.EqualFunc(e.volumes, p.Volumes, Volume.sameAs) && e.starts.Equal(now)
 }
 
