@@ -96,7 +96,7 @@ func (a Agent) startMountHelper(ctx context.Context, name string, share launcher
 		return err
 	}
 	post := temporary.Toolbox(name, a.Name, agent.ExpandedConfig, agent.ExpandedDevices)
-	post.Config[renderer.RawLXCKey] = strings.Join(lxc.LendLines(share), "\n") // raw.lxc, with the hook that mounts the share on the server
+	post.Config[renderer.RawLXCKey] = strings.Join(lxc.HostMountLines(share), "\n") // raw.lxc, with the hook that mounts the share on the server
 	if _, err := instances.Create(ctx, Agent{Instance: *agent}.Node(), post, instances.Clock.Now().Add(retry.OperationTimeout)); err != nil {
 		return fmt.Errorf("could not create the temporary container %s: %w", name, err)
 	}

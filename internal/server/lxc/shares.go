@@ -124,10 +124,10 @@ func noForceOptions(share launcher.Share) (options []string) {
 	return options
 }
 
-// LendLines returns the lines of raw.lxc that mount a share on the server itself, rather than in the container, for as long as the container runs.
+// HostMountLines returns the lines of raw.lxc that mount a share on the server itself, rather than in the container, for as long as the container runs.
 // share.Path must be a new folder on the server. Its parent is created so that only root can enter it. If the mount fails, the container fails to
 // start, and its console shows the cause.
-func LendLines(share launcher.Share) []string {
+func HostMountLines(share launcher.Share) []string {
 	const mount = shellFunctions + forEachShare + `
 			mkdir -p -m 700 "${target%/*}" "$target";
 			describe && timeout -s KILL 30 mount ` + mountArguments + ` || exit 1;
