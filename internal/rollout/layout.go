@@ -95,7 +95,7 @@ func (r *run) avoidsTag(rep *replica) string {
 
 // Redundancy returns the checker that the plan and `homelabops status` use.
 func (e *Engine) Redundancy() redundancy.Checker {
-	return redundancy.Checker{Types: e.Types, Look: e.Look, Machine: e.Instances(), Clock: e.Clock}
+	return redundancy.Checker{Types: e.Types, Prober: e.Look, Machine: e.Instances(), Clock: e.Clock}
 }
 
 // problemTitles maps each kind of problem to the title of its warning. Missing and outdated replicas have no entry, because a plan shows them as

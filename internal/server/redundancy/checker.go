@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// StartTime is the grace period after an instance's start in which it may fail its checks, for example while its node boots.
-	StartTime = time.Minute
+	// StartGracePeriod is the grace period after an instance's start in which it may fail its checks, for example while its node boots.
+	StartGracePeriod = time.Minute
 	// inspectTimeout is the timeout of one inspection. It is long enough for the checks of a few members to time out.
 	inspectTimeout = 35 * time.Second
 
@@ -31,7 +31,7 @@ type Types interface {
 // Checker runs health checks in deployed instances.
 type Checker struct {
 	Types   Types
-	Look    renderer.Prober
+	Prober  renderer.Prober
 	Machine renderer.Machine
 	Clock   retry.Clock
 }
@@ -50,13 +50,13 @@ type Findings struct {
 // Member is the state of one cluster member.
 type Member struct {
 	renderer.Member
-	// IsStarting is set if the member is not healthy yet, but has been running for less than StartTime.
+	// IsStarting is set if the member is not healthy yet, but has been running for less than StartGracePeriod.
 	IsStarting bool
 }
 
-// Inspects reports whether Inspect checks an App. The App's type must support inspections, and the App must not be stopped on purpose, or in the
+// ShouldInspect reports whether Inspect checks an App. The App's type must support inspections, and the App must not be stopped on purpose, or in the
 // middle of its creation, a major upgrade or a restore.
-func (c Checker) Inspects(a inventory.App) bool {
+func (c Checker) ShouldInspect(a inventory.App) bool {
 	_, isInspector := c.typeOf(a).(renderer.Inspector)
 	return isInspector && !a.Halted() && !a.Unfinished() && a.Upgraded() == nil && len(a.Returning()) == 0
 }
@@ -73,7 +73,7 @@ func (c Checker) typeOf(a inventory.App) renderer.Renderer {
 // Inspect checks the cluster of an App once. The addresses of the instances must already have been read. before holds the previous findings, if any,
 // which show whether a member is making progress.
 func (c Checker) Inspect(ctx context.Context, a inventory.App, before Findings) Findings {
-	if !c.Inspects(a) {
+	if !c.ShouldInspect(a) {
 		return Findings{}
 	}
 	kind := c.typeOf(a)
@@ -82,7 +82,7 @@ func (c Checker) Inspect(ctx context.Context, a inventory.App, before Findings) 
 
 	tracker := &accessTracker{} // records whether a request has failed to reach its instance
 	cluster := clusterOf(kind, a)
-	cluster.Prober = trackingProber{c.Look, tracker}
+	cluster.Prober = trackingProber{c.Prober, tracker}
 	cluster.Machine = trackingMachine{c.Machine, tracker}
 	if len(cluster.Running()) == 0 { // stopped instances are reported elsewhere
 		return Findings{IsUnknown: true}

@@ -46,7 +46,7 @@ func (e evidence) findings() Findings {
 }
 
 func (e evidence) isStarting(i *inventory.Instance) bool {
-	return i.Running() && !i.Crashing && e.now.Sub(i.LastStart) < StartTime
+	return i.Running() && !i.Crashing && e.now.Sub(i.LastStart) < StartGracePeriod
 }
 
 var (

@@ -51,12 +51,12 @@ func (c Checker) Probe(ctx context.Context, i *inventory.Instance) launcher.Heal
 
 	for _, p := range check.Probes {
 		var incusErr *incus.Error
-		switch err := healthOf(p).Probe(ctx, c.Look, targetOf(i)); {
+		switch err := healthOf(p).Probe(ctx, c.Prober, targetOf(i)); {
 		case err == nil:
 		// The probe did not reach the instance, or Incus failed. A command that doesn't exist is the instance's own fault.
 		case errors.Is(err, renderer.ErrUnreachable), errors.As(err, &incusErr) && !errors.Is(err, incus.ErrCommandNotFound):
 			return launcher.Health{Status: launcher.Unknown}
-		case c.Clock.Now().Sub(i.LastStart) < max(check.StartPeriod, StartTime): // still in its grace period
+		case c.Clock.Now().Sub(i.LastStart) < max(check.StartPeriod, StartGracePeriod): // still in its grace period
 			return launcher.Health{Status: launcher.Starting}
 		default:
 			return launcher.Health{Status: launcher.Unhealthy, Output: err.Error()}

@@ -27,5 +27,5 @@ func NewChecker(server *incus.Client, clock retry.Clock) redundancy.Checker {
 	}
 
 	instances := &instance.Client{Incus: server, Clock: clock, Log: func(context.Context, string, map[string]any) {}}
-	return redundancy.Checker{Types: types, Look: &probe.Prober{Server: server, Direct: noRoute}, Machine: instances, Clock: clock}
+	return redundancy.Checker{Types: types, Prober: &probe.Prober{Server: server, Direct: noRoute}, Machine: instances, Clock: clock}
 }

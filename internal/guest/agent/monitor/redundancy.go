@@ -56,7 +56,7 @@ func (m *Monitor) runExternalChecks(ctx context.Context, p project, budget time.
 	var apps []inventory.App
 	for _, ownerApps := range p.apps {
 		for _, a := range ownerApps {
-			isDatabaseCluster := m.Checker.Inspects(a)
+			isDatabaseCluster := m.Checker.ShouldInspect(a)
 			if isDatabaseCluster || slices.ContainsFunc(a.Instances(), needsExternalCheck) {
 				apps = append(apps, a)
 			}
@@ -137,7 +137,7 @@ func (m *Monitor) checkApp(ctx context.Context, a inventory.App, last checkResul
 func (m *Monitor) readAddresses(ctx context.Context, a inventory.App) bool {
 	reader := inventory.Reader{Incus: m.Incus, Clock: m.Clock}
 	for _, i := range a.Instances() {
-		needsAddress := m.Checker.Inspects(a) || len(redundancy.CheckOf(i.Config).Probes) > 0
+		needsAddress := m.Checker.ShouldInspect(a) || len(redundancy.CheckOf(i.Config).Probes) > 0
 		if !i.Running() || !needsAddress {
 			continue
 		}
