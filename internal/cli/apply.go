@@ -39,7 +39,7 @@ func apply(cmd *cobra.Command, userArgs []string) error {
 	defer r.close()
 
 	userArgs, isFull := cutFlag(userArgs, fullFlag)
-	arguments, err := terraform.WithImplied("apply", userArgs)
+	arguments, err := terraform.WithEnvArguments("apply", userArgs)
 	split, canSplit := terraform.SplitApply(arguments)
 	needsPlainApply := isFull || err != nil || !canSplit || runsRemotely(cmd)
 	if needsPlainApply {
@@ -61,7 +61,7 @@ func apply(cmd *cobra.Command, userArgs []string) error {
 	// A plan without changes needs no confirmation. It is still applied, so that the state records the results of the refresh, such as a
 	// new image build that is still younger than the min_age argument allows.
 	hasChanges := saved.shortPlan.Totals() != ""
-	if hasChanges && !split.Approves {
+	if hasChanges && !split.AutoApprove {
 		if err := confirmApply(cmd, split); err != nil {
 			return err
 		}
@@ -70,7 +70,7 @@ func apply(cmd *cobra.Command, userArgs []string) error {
 }
 
 // confirmApply asks for confirmation and returns nil if the user answers "yes". The answer may also come from a pipe.
-func confirmApply(cmd *cobra.Command, split terraform.Split) error {
+func confirmApply(cmd *cobra.Command, split terraform.ApplyArguments) error {
 	const unanswered = "nothing was applied, because there is no answer. To apply without a question, add -auto-approve"
 	if split.NoInput {
 		return errors.New(unanswered)

@@ -139,11 +139,11 @@ func (a *applyReport) show(e terraform.Event) {
 	case "diagnostic":
 		a.showMessage(brief.MessageOf(e.Diagnostic))
 	case "apply_complete":
-		if e.Hook.Changes() {
-			a.printStep(fmt.Sprintf("%s: %s after %s", name, cmp.Or(pastTenses[e.Hook.Action], "done"), time.Duration(e.Hook.Seconds)*time.Second))
+		if e.Hook.IsChange() {
+			a.printStep(fmt.Sprintf("%s: %s after %s", name, cmp.Or(pastTenses[e.Hook.Action], "done"), time.Duration(e.Hook.ElapsedSeconds)*time.Second))
 		}
 	case "apply_progress": // this provider's resources report their progress in the steps file instead
-		if isOtherProvider && math.Mod(e.Hook.Seconds, foreignProgressSeconds) == 0 {
+		if isOtherProvider && math.Mod(e.Hook.ElapsedSeconds, foreignProgressSeconds) == 0 {
 			a.printStep(e.Message)
 		}
 	case "provision_progress", "action_progress", "log", "":

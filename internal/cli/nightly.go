@@ -27,7 +27,7 @@ a problem only in its first night. The folder logs has the output of the last
 		RunE: func(cmd *cobra.Command, arguments []string) error {
 			folder := cmp.Or(cmp.Or(arguments...), ".") // the optional argument, or else the working directory
 			nightly.KeepFilesPrivate()
-			good, err := nightly.Job{Folder: folder, Program: terraform.Find(folder), Out: cmd.OutOrStdout()}.Run(cmd.Context())
+			good, err := nightly.Job{Folder: folder, Program: terraform.FindProgram(folder), Out: cmd.OutOrStdout()}.Run(cmd.Context())
 			if err == nil && !good {
 				return exitCode(1)
 			}

@@ -69,7 +69,7 @@ func cutFlag(arguments []string, name string) (others []string, found bool) {
 func showPlan(cmd *cobra.Command, userArgs []string) error {
 	userArgs, isFull := cutFlag(userArgs, fullFlag)
 	others, asJSON := cutFlag(userArgs, jsonFlagName)
-	arguments, err := terraform.WithImplied("plan", others)
+	arguments, err := terraform.WithEnvArguments("plan", others)
 	onlyRefreshes := slices.ContainsFunc(arguments, func(word string) bool { return strings.Contains(word, "-refresh-only") })
 	hasNoShortForm := err != nil || onlyRefreshes || runsRemotely(cmd)
 	if hasNoShortForm && asJSON && !isFull {
@@ -104,7 +104,7 @@ func showPlan(cmd *cobra.Command, userArgs []string) error {
 
 // runsRemotely reports whether HCP Terraform or a similar service executes the plans of the working directory.
 func runsRemotely(cmd *cobra.Command) bool {
-	return terraform.RunsRemotely(cmd.Context(), terraform.Find("."), ".")
+	return terraform.RunsRemotely(cmd.Context(), terraform.FindProgram("."), ".")
 }
 
 // terraformRunner runs Terraform in the working directory.
@@ -116,7 +116,7 @@ type terraformRunner struct {
 
 func newTerraformRunner(cmd *cobra.Command) (terraformRunner, error) {
 	tempDir, err := os.MkdirTemp("", "homelabops-")
-	return terraformRunner{cmd: cmd, program: terraform.Find("."), tempDir: tempDir}, err
+	return terraformRunner{cmd: cmd, program: terraform.FindProgram("."), tempDir: tempDir}, err
 }
 
 func (r terraformRunner) close() { _ = os.RemoveAll(r.tempDir) }
@@ -124,7 +124,7 @@ func (r terraformRunner) close() { _ = os.RemoveAll(r.tempDir) }
 // command returns a Terraform command that ignores TF_CLI_ARGS, because the caller has already added those arguments.
 func (r terraformRunner) command(arguments ...string) *exec.Cmd {
 	run := terraform.Command(r.program, workingDirectory, arguments...)
-	run.Env = append(run.Environ(), terraform.NoneImplied...)
+	run.Env = append(run.Environ(), terraform.ClearEnvArguments...)
 	run.Stderr = r.cmd.ErrOrStderr()
 	return run
 }
@@ -165,11 +165,11 @@ func (r terraformRunner) savePlan(arguments []string) (s savedPlan, err error) {
 	}
 	s.exitStatus, s.events = code, terraform.ParseEvents(output)
 
-	var shown terraform.Shown
+	var shown terraform.ShowOutput
 	if !s.hasFailed() {
 		var variables []string
-		if s.events.AreOfOpenTofu() { // OpenTofu may need a variable to decrypt the plan
-			variables = terraform.Variables(arguments)
+		if s.events.AreFromOpenTofu() { // OpenTofu may need a variable to decrypt the plan
+			variables = terraform.VariableFlags(arguments)
 		}
 		output, code, err = r.output(ctx, slices.Concat([]string{"show", "-json"}, variables, []string{s.file})...)
 		if err != nil {

@@ -36,7 +36,7 @@ func printPlan(cmd *cobra.Command, saved savedPlan) {
 	}
 
 	if saved.hasFailed() { // print any output of Terraform that was not JSON, and no blank line if there is none
-		fmt.Fprint(cmd.ErrOrStderr(), strings.TrimPrefix(saved.events.Text()+"\n", "\n"))
+		fmt.Fprint(cmd.ErrOrStderr(), strings.TrimPrefix(saved.events.NonJSONText()+"\n", "\n"))
 		return
 	}
 	if len(saved.shortPlan.Resources)+len(saved.shortPlan.Messages) > 0 {

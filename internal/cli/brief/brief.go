@@ -64,7 +64,7 @@ type Message struct {
 }
 
 // Of returns the short form of a saved plan. diagnostics are the errors and warnings of the `terraform plan` that saved it.
-func Of(saved terraform.Shown, diagnostics []terraform.Diagnostic) Plan {
+func Of(saved terraform.ShowOutput, diagnostics []terraform.Diagnostic) Plan {
 	p := Plan{Resources: []Resource{}, Outputs: []string{}, Messages: []Message{}}
 	for _, c := range saved.Changes {
 		if c.Mode == "managed" {

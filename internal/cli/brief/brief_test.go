@@ -15,7 +15,7 @@ import (
 
 const secret = "hunter2"
 
-func shown(t *testing.T, changes ...string) (saved terraform.Shown) {
+func shown(t *testing.T, changes ...string) (saved terraform.ShowOutput) {
 	t.Helper()
 	if err := json.Unmarshal([]byte(`{"resource_changes": [`+strings.Join(changes, ",")+`]}`), &saved); err != nil {
 		t.Fatal(err)

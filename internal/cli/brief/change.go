@@ -33,8 +33,8 @@ func describe(planned terraform.ResourceChange) Resource {
 	if c.Change.Importing != nil {
 		parts = append(parts, "import")
 	}
-	if c.Previous != "" {
-		parts = append(parts, "move from "+c.Previous)
+	if c.PreviousAddress != "" {
+		parts = append(parts, "move from "+c.PreviousAddress)
 	}
 	if text := c.summary(r.Action); text != "" {
 		parts = append(parts, text)
@@ -58,7 +58,7 @@ func (c change) action() Action {
 		return Update
 	case c.Change.Importing != nil:
 		return Import
-	case c.Previous != "":
+	case c.PreviousAddress != "":
 		return Move
 	}
 	return None
@@ -116,7 +116,7 @@ func (c change) providerSummary() string {
 		return ""
 	}
 
-	return c.after.Summary()
+	return c.after.RolloutSummary()
 }
 
 // changedAttributes describes an update by listing the attributes that change.

@@ -31,7 +31,7 @@ var dataLossTitles = []string{
 
 // MessageOf converts a diagnostic to a Message. If the diagnostic has a resource address, the redundant resource name is removed from its text.
 func MessageOf(d terraform.Diagnostic) Message {
-	m := Message{Severity: d.Severity, Place: d.Place(), Title: mask.Plain(d.Summary), Text: mask.Plain(d.Detail)}
+	m := Message{Severity: d.Severity, Place: d.Location(), Title: mask.Plain(d.Summary), Text: mask.Plain(d.Detail)}
 	if d.Address != "" {
 		m.Title = resourceInTitle.ReplaceAllString(m.Title, "")
 		m.Text = resourceInText.ReplaceAllString(m.Text, "")

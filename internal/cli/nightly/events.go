@@ -34,7 +34,7 @@ func failedResources(all terraform.Events) (addresses []string) {
 // pendingResources returns the addresses of the resources that have a planned change.
 func pendingResources(all terraform.Events) (addresses []string) {
 	for _, e := range all {
-		if e.Type == "planned_change" && e.Change.Changes() {
+		if e.Type == "planned_change" && e.Change.IsChange() {
 			addresses = append(addresses, e.Change.Resource.Addr)
 		}
 	}
@@ -43,7 +43,7 @@ func pendingResources(all terraform.Events) (addresses []string) {
 
 // hasStartedChanges reports whether an apply got past its plan and started to change a resource.
 func hasStartedChanges(all terraform.Events) bool {
-	return slices.ContainsFunc(all, func(e terraform.Event) bool { return e.Type == "apply_start" && e.Hook.Changes() })
+	return slices.ContainsFunc(all, func(e terraform.Event) bool { return e.Type == "apply_start" && e.Hook.IsChange() })
 }
 
 // isSuspectUpdate reports whether d warns that an update passed its health checks but may be broken, judging by the service's web pages.
@@ -53,7 +53,7 @@ func isSuspectUpdate(d terraform.Diagnostic) bool {
 
 // formatDiagnostic formats an error or a warning for the report.
 func formatDiagnostic(d terraform.Diagnostic) string {
-	return strings.TrimPrefix(d.Place()+": ", ": ") + d.Summary + "\n" + d.Detail
+	return strings.TrimPrefix(d.Location()+": ", ": ") + d.Summary + "\n" + d.Detail
 }
 
 // runTerraform runs Terraform with additional environment variables, and logs its standard error. failure is a message for the report, or "" on success.
@@ -85,7 +85,7 @@ func (n *jobRun) runAndRecord(ctx context.Context, variables []string, arguments
 	for _, e := range all {
 		fmt.Fprintln(n.log, strings.TrimSuffix(e.Message+"\n"+e.Diagnostic.Detail, "\n"))
 
-		isDone := e.Type == "apply_complete" && e.Hook.Changes()
+		isDone := e.Type == "apply_complete" && e.Hook.IsChange()
 		switch {
 		case e.IsError(), isSuspectUpdate(e.Diagnostic), arguments[0] == "apply" && brief.MessageOf(e.Diagnostic).IsLoss():
 			n.addProblem(formatDiagnostic(e.Diagnostic))
@@ -100,7 +100,7 @@ func (n *jobRun) runAndRecord(ctx context.Context, variables []string, arguments
 	case slices.ContainsFunc(all, terraform.Event.IsError): // already recorded above
 	case failure != "":
 		n.addProblem(failure)
-	case all.Text() != "" && !all.IsComplete(): // plain text, and no final summary event
+	case all.NonJSONText() != "" && !all.IsComplete(): // plain text, and no final summary event
 		n.addProblem("Terraform has printed text in place of JSON, as it does for a remote run. So this report lacks changes and warnings. " +
 			"Read them in the folder logs, or at the remote service.")
 	}

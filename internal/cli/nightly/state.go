@@ -28,7 +28,7 @@ func isRunningFalse(o terraform.Object) bool {
 
 // readResources returns this provider's resources from the state or, if a saved plan is given, from the refreshed state in that plan.
 func (n *jobRun) readResources(ctx context.Context, plan ...string) (all []resource) {
-	var shown terraform.Shown
+	var shown terraform.ShowOutput
 	output, failure := n.runTerraform(ctx, noExtraEnv, append([]string{"show", "-json"}, plan...)...)
 	if err := json.Unmarshal(output, &shown); err != nil {
 		n.addProblem(cmp.Or(failure, fmt.Sprintf("The state could not be read: %s.", err)))
@@ -36,9 +36,9 @@ func (n *jobRun) readResources(ctx context.Context, plan ...string) (all []resou
 
 	values := shown.Values
 	if len(plan) > 0 {
-		values = shown.Prior.Values
+		values = shown.PriorState.Values
 	}
-	for _, r := range values.Root.Ours() {
+	for _, r := range values.Root.OurResources() {
 		all = append(all, resource(r))
 	}
 	return all
@@ -97,13 +97,13 @@ func (r resource) outages() (all []outage) {
 func (r resource) describeUpdate(before []resource) (text string, removedPart bool) {
 	at := slices.IndexFunc(before, func(old resource) bool { return old.Address == r.Address })
 	if at < 0 {
-		return strings.TrimSpace(r.Address + ": Applied\n" + r.Values.Summary()), false
+		return strings.TrimSpace(r.Address + ": Applied\n" + r.Values.RolloutSummary()), false
 	}
 
 	old := before[at]
 	lines := []string{r.Address + ": Updated"}
 	if summary := r.Values.Child("rollout_plan").Text("summary"); summary != old.Values.Child("rollout_plan").Text("summary") {
-		lines = append(lines, r.Values.Summary())
+		lines = append(lines, r.Values.RolloutSummary())
 	}
 	if from, to := buildOf(old.Values), buildOf(r.Values); from != to { // unlike a stack's summary, an App's doesn't name the builds
 		lines = append(lines, fmt.Sprintf("%s: %s → %s", r.Values.Text("name"), from, to))

@@ -22,16 +22,16 @@ var (
 	booleanFlags = slices.Concat(formatFlags, []string{"destroy", "refresh", "lock", "input", "auto-approve"})
 )
 
-// Split holds the arguments of `terraform apply`, divided between the plan step and the apply step.
-type Split struct {
+// ApplyArguments holds the arguments of `terraform apply`, divided between the plan step and the apply step.
+type ApplyArguments struct {
 	Plan, Apply []string
-	Approves    bool // -auto-approve
+	AutoApprove bool // -auto-approve
 	NoInput     bool // -input=false
 }
 
 // SplitApply divides the arguments of `terraform apply` between the two steps. It returns false if that is impossible: the arguments name a saved
 // plan, read variables from a pipe, or contain a flag that isn't listed above, such as -json or -refresh-only.
-func SplitApply(arguments []string) (s Split, ok bool) {
+func SplitApply(arguments []string) (s ApplyArguments, ok bool) {
 	for len(arguments) > 0 {
 		isFlag := strings.HasPrefix(arguments[0], "-")
 		name, value, hasValue := strings.Cut(strings.TrimLeft(arguments[0], "-"), "=")
@@ -52,7 +52,7 @@ func SplitApply(arguments []string) (s Split, ok bool) {
 		isOn, parseErr := strconv.ParseBool(cmp.Or(value, "true"))
 		switch {
 		case name == "auto-approve" && parseErr == nil:
-			s.Approves = isOn
+			s.AutoApprove = isOn
 		case name == "input" && parseErr == nil:
 			s.NoInput = !isOn
 		case slices.Contains(planFlags, name):
@@ -74,8 +74,8 @@ func isPipe(path string) bool {
 	return strings.HasPrefix(path, "/dev/") || (err == nil && !info.Mode().IsRegular())
 }
 
-// Variables returns the -var and -var-file flags in arguments, with their values.
-func Variables(arguments []string) (all []string) {
+// VariableFlags returns the -var and -var-file flags in arguments, with their values.
+func VariableFlags(arguments []string) (all []string) {
 	for n, word := range arguments {
 		name, _, hasValue := strings.Cut(strings.TrimLeft(word, "-"), "=")
 		switch {
@@ -89,14 +89,14 @@ func Variables(arguments []string) (all []string) {
 	return all
 }
 
-// WithImplied prepends the arguments from TF_CLI_ARGS and TF_CLI_ARGS_<command>, as Terraform does.
-func WithImplied(command string, arguments []string) ([]string, error) {
+// WithEnvArguments prepends the arguments from TF_CLI_ARGS and TF_CLI_ARGS_<command>, as Terraform does.
+func WithEnvArguments(command string, arguments []string) ([]string, error) {
 	implied, err := shellquote.Split(os.Getenv("TF_CLI_ARGS_"+command) + " " + os.Getenv("TF_CLI_ARGS"))
 	return append(implied, arguments...), err
 }
 
-// NoneImplied holds environment entries that clear TF_CLI_ARGS, so that Terraform doesn't add the arguments from WithImplied a second time.
-var NoneImplied = []string{"TF_CLI_ARGS=", "TF_CLI_ARGS_plan=", "TF_CLI_ARGS_apply=", "TF_CLI_ARGS_show="}
+// ClearEnvArguments holds environment entries that clear TF_CLI_ARGS, so that Terraform doesn't add the arguments from WithEnvArguments a second time.
+var ClearEnvArguments = []string{"TF_CLI_ARGS=", "TF_CLI_ARGS_plan=", "TF_CLI_ARGS_apply=", "TF_CLI_ARGS_show="}
 
 // Workspace returns the name of the selected workspace.
 func Workspace() string {

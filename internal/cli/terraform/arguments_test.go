@@ -43,7 +43,7 @@ func TestAnEphemeralResourceIsNoChange(t *testing.T) {
 	} {
 		a := Action{Action: "open"}
 		a.Resource.Addr = address
-		if a.Changes() != changes {
+		if a.IsChange() != changes {
 			t.Errorf("%s changes: %t", address, !changes)
 		}
 	}

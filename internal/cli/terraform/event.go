@@ -20,16 +20,16 @@ type Event struct {
 
 // Action is an operation on a resource, either planned (Event.Change) or in progress (Event.Hook).
 type Action struct {
-	Action   string
-	Resource struct{ Addr string }
-	Seconds  float64 `json:"elapsed_seconds"`
+	Action         string
+	Resource       struct{ Addr string }
+	ElapsedSeconds float64 `json:"elapsed_seconds"`
 }
 
 var ephemeralAddress = regexp.MustCompile(`^(module\.[^.\[]+(\[.*\])?\.)*ephemeral\.`)
 
-// Changes reports whether the action creates, updates or deletes a resource. Ephemeral resources don't count, although OpenTofu 1.11 plans an action
+// IsChange reports whether the action creates, updates or deletes a resource. Ephemeral resources don't count, although OpenTofu 1.11 plans an action
 // to open each of them.
-func (a Action) Changes() bool {
+func (a Action) IsChange() bool {
 	return !slices.Contains([]string{"read", "noop"}, a.Action) && !ephemeralAddress.MatchString(a.Resource.Addr)
 }
 
@@ -48,8 +48,8 @@ type Diagnostic struct {
 	}
 }
 
-// Place returns the resource address of the diagnostic, or else its file and line, or else "".
-func (d Diagnostic) Place() string {
+// Location returns the resource address of the diagnostic, or else its file and line, or else "".
+func (d Diagnostic) Location() string {
 	if d.Address != "" || d.Range == nil {
 		return d.Address
 	}
@@ -90,8 +90,8 @@ func (all Events) Diagnostics() (found []Diagnostic) {
 	return found
 }
 
-// Text returns the lines that are not JSON. A remote run prints only such lines.
-func (all Events) Text() string {
+// NonJSONText returns the lines that are not JSON. A remote run prints only such lines.
+func (all Events) NonJSONText() string {
 	var lines []string
 	for _, e := range all {
 		if e.Type == "" {
@@ -106,7 +106,7 @@ func (all Events) IsComplete() bool {
 	return slices.ContainsFunc(all, func(e Event) bool { return e.Type == "change_summary" })
 }
 
-// AreOfOpenTofu reports whether the events come from OpenTofu rather than Terraform.
-func (all Events) AreOfOpenTofu() bool {
+// AreFromOpenTofu reports whether the events come from OpenTofu rather than Terraform.
+func (all Events) AreFromOpenTofu() bool {
 	return slices.ContainsFunc(all, func(e Event) bool { return e.Type == "version" && strings.HasPrefix(e.Message, "OpenTofu") })
 }

@@ -23,7 +23,7 @@ func RunsRemotely(ctx context.Context, program, folder string) bool {
 	var output bytes.Buffer
 	probe := Command(program, folder, "plan", "-no-color", "-input=false", "-lock=false", "-refresh=false", "-parallelism=1",
 		"-target=terraform_data.homelabops_probe")
-	probe.Env = append(probe.Environ(), NoneImplied...)
+	probe.Env = append(probe.Environ(), ClearEnvArguments...)
 	probe.Stdout, probe.Stderr = &output, &output
 	_, _ = Run(ctx, probe, io.Discard) // any other failure recurs in the caller's next command, which reports it
 	return bytes.Contains(output.Bytes(), []byte("parallelism values are currently not supported"))

@@ -13,9 +13,9 @@ import (
 	"slices"
 )
 
-// Find returns the executable to use for the configuration in folder: $TERRAFORM if set, or else terraform or tofu, preferring the one that wrote the
+// FindProgram returns the executable to use for the configuration in folder: $TERRAFORM if set, or else terraform or tofu, preferring the one that wrote the
 // lock file. If neither is installed, it still returns a name, and Run reports the error.
-func Find(folder string) string {
+func FindProgram(folder string) string {
 	if chosen := os.Getenv("TERRAFORM"); chosen != "" {
 		return chosen
 	}

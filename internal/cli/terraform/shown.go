@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// Shown is the output of `terraform show -json` for a saved plan or for the state. It contains sensitive values in plain text.
-type Shown struct {
-	Values  Values
-	Prior   struct{ Values Values }    `json:"prior_state"`
-	Changes []ResourceChange           `json:"resource_changes"`
-	Outputs map[string]Change          `json:"output_changes"`
-	Actions []struct{ Address string } `json:"action_invocations"`
+// ShowOutput is the output of `terraform show -json` for a saved plan or for the state. It contains sensitive values in plain text.
+type ShowOutput struct {
+	Values     Values
+	PriorState struct{ Values Values }    `json:"prior_state"`
+	Changes    []ResourceChange           `json:"resource_changes"`
+	Outputs    map[string]Change          `json:"output_changes"`
+	Actions    []struct{ Address string } `json:"action_invocations"`
 }
 
 // Values holds the resources of a state.
@@ -26,15 +26,15 @@ type Module struct {
 	Children  []Module `json:"child_modules"`
 }
 
-// Ours returns this provider's managed resources in the module and its descendants.
-func (m Module) Ours() (all []Resource) {
+// OurResources returns this provider's managed resources in the module and its descendants.
+func (m Module) OurResources() (all []Resource) {
 	for _, r := range m.Resources {
 		if r.IsOurs() {
 			all = append(all, r)
 		}
 	}
 	for _, child := range m.Children {
-		all = append(all, child.Ours()...)
+		all = append(all, child.OurResources()...)
 	}
 	return all
 }
@@ -53,10 +53,10 @@ func (r Resource) IsOurs() bool {
 // ResourceChange is the planned change of one resource.
 type ResourceChange struct {
 	Resource
-	Previous string `json:"previous_address"`
-	Deposed  string // set for the old object that an earlier create_before_destroy replacement has left behind
-	Reason   string `json:"action_reason"`
-	Change   Change
+	PreviousAddress string `json:"previous_address"`
+	Deposed         string // set for the old object that an earlier create_before_destroy replacement has left behind
+	Reason          string `json:"action_reason"`
+	Change          Change
 }
 
 // Change describes how a resource or an output changes.
@@ -102,8 +102,8 @@ func (o Object) Texts(name string) (all []string) {
 // Child returns an attribute that is an object or a map.
 func (o Object) Child(name string) Object { return AsObject(o[name]) }
 
-// Summary returns the provider's one-line description of an update, rollout_plan.summary, without its leading number ("#2: ").
-func (o Object) Summary() string {
+// RolloutSummary returns the provider's one-line description of an update, rollout_plan.summary, without its leading number ("#2: ").
+func (o Object) RolloutSummary() string {
 	_, text, _ := strings.Cut(o.Child("rollout_plan").Text("summary"), ": ")
 	return text
 }
