@@ -166,7 +166,7 @@ func (a *applyReport) showMessage(m brief.Message) {
 	wasShown := slices.ContainsFunc(a.saved.events.Diagnostics(), func(d terraform.Diagnostic) bool {
 		shown := brief.MessageOf(d)
 		isSame := shown.Text == m.Text || (shown.IsDowntime() && m.IsDowntime())
-		return isSame && shown.Place == m.Place
+		return isSame && shown.Location == m.Location
 	})
 
 	switch {

@@ -180,7 +180,7 @@ func (r terraformRunner) savePlan(arguments []string) (s savedPlan, err error) {
 			return s, fmt.Errorf("could not read the plan of %s. Nothing was changed. Add --full", filepath.Base(r.program))
 		}
 	}
-	s.shortPlan = brief.Of(shown, s.events.Diagnostics())
+	s.shortPlan = brief.Condense(shown, s.events.Diagnostics())
 	return s, nil
 }
 

@@ -62,7 +62,7 @@ func printResource(out io.Writer, r brief.Resource, width int) {
 	name := fmt.Sprintf("%-*s  ", width, mask.Plain(r.Name))
 	indent := strings.Repeat(" ", width+2)
 	text := wrap(out, strings.Join(paragraphs, "\n"), utf8.RuneCountInString(name))
-	if r.Deletes {
+	if r.IsDestructive {
 		name = colourize(out, red, name)
 	}
 	fmt.Fprintln(out, name+strings.ReplaceAll(text, "\n", "\n"+indent))
@@ -98,8 +98,8 @@ func printMessage(cmd *cobra.Command, m brief.Message) {
 		label = colourize(out, red, "Error:")
 	}
 
-	if m.Place != "" {
-		m.Title += " (" + mask.Plain(m.Place) + ")"
+	if m.Location != "" {
+		m.Title += " (" + mask.Plain(m.Location) + ")"
 	}
 	fmt.Fprintf(out, "\n%s %s\n", label, m.Title)
 	if m.Text != "" {

@@ -24,15 +24,15 @@ type Plan struct {
 
 // Resource is a resource that changes or has a warning.
 type Resource struct {
-	Address  string    `json:"address"`
-	Name     string    `json:"name"` // the name argument if it is known and unique, or else the address
-	Action   Action    `json:"action"`
-	Summary  string    `json:"summary"`
-	Downtime string    `json:"downtime"` // such as "about 14s"; empty if there is none, or no estimate
-	Deletes  bool      `json:"deletes"`  // the change deletes the resource, a part of it, or data
-	Held     []string  `json:"held"`     // reasons why new builds of its image tags are not installed
-	Notes    []string  `json:"notes"`    // information that needs no action
-	Warnings []Message `json:"warnings"`
+	Address       string    `json:"address"`
+	Name          string    `json:"name"` // the name argument if it is known and unique, or else the address
+	Action        Action    `json:"action"`
+	Summary       string    `json:"summary"`
+	Downtime      string    `json:"downtime"` // such as "about 14s"; empty if there is none, or no estimate
+	IsDestructive bool      `json:"deletes"`  // the change deletes the resource, a part of it, or data
+	HoldReasons   []string  `json:"held"`     // reasons why new builds of its image tags are not installed
+	Notes         []string  `json:"notes"`    // information that needs no action
+	Warnings      []Message `json:"warnings"`
 	// Differences lists the ways in which a stack behaves differently than it would in Docker.
 	Differences []string `json:"differences"`
 
@@ -58,13 +58,13 @@ const (
 // Message is an error or a warning.
 type Message struct {
 	Severity string `json:"severity"`
-	Place    string `json:"place"` // a resource, or a file and a line
+	Location string `json:"place"` // a resource, or a file and a line
 	Title    string `json:"title"`
 	Text     string `json:"text"`
 }
 
-// Of returns the short form of a saved plan. diagnostics are the errors and warnings of the `terraform plan` that saved it.
-func Of(saved terraform.ShowOutput, diagnostics []terraform.Diagnostic) Plan {
+// Condense returns the short form of a saved plan. diagnostics are the errors and warnings of the `terraform plan` that saved it.
+func Condense(saved terraform.ShowOutput, diagnostics []terraform.Diagnostic) Plan {
 	p := Plan{Resources: []Resource{}, Outputs: []string{}, Messages: []Message{}}
 	for _, c := range saved.Changes {
 		if c.Mode == "managed" {
@@ -98,7 +98,7 @@ func Of(saved terraform.ShowOutput, diagnostics []terraform.Diagnostic) Plan {
 func newResource(address string, action Action, summary string) Resource {
 	return Resource{
 		Address: address, Name: address, Action: action, Summary: summary,
-		Held: []string{}, Notes: []string{}, Warnings: []Message{}, Differences: []string{},
+		HoldReasons: []string{}, Notes: []string{}, Warnings: []Message{}, Differences: []string{},
 	}
 }
 
@@ -107,7 +107,7 @@ func (r Resource) Paragraphs() (all []string) {
 	if r.Summary != "" {
 		all = append(all, mask.Plain(r.Summary))
 	}
-	for _, why := range r.Held {
+	for _, why := range r.HoldReasons {
 		all = append(all, "held: "+why)
 	}
 	all = append(all, r.Notes...)
@@ -140,13 +140,13 @@ func oneLine(text string) string { return strings.Join(strings.Fields(text), " "
 
 // hasNothingToShow reports whether the resource has neither a change nor a message.
 func (r Resource) hasNothingToShow() bool {
-	return r.Action == None && len(r.Held)+len(r.Notes)+len(r.Warnings)+len(r.Differences) == 0
+	return r.Action == None && len(r.HoldReasons)+len(r.Notes)+len(r.Warnings)+len(r.Differences) == 0
 }
 
 // rank returns the sort key of a resource: deletions first, then risky changes, other changes, and unchanged resources.
 func (r Resource) rank() int {
 	switch {
-	case r.Deletes:
+	case r.IsDestructive:
 		return 0
 	case r.isRisky:
 		return 1

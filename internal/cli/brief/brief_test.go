@@ -60,12 +60,12 @@ func TestEachChangeGetsALineWithoutItsValues(t *testing.T) {
 		{planned(other, "forget", password, "null"), other + ": remove from the state, and leave as it is", false},
 		{planned(other, "transmute", "{}", "{}"), other + ": update", false},
 	} {
-		p := Of(shown(t, c.change), nil)
+		p := Condense(shown(t, c.change), nil)
 		if len(p.Resources) != 1 || p.Totals() == "" || strings.Contains(fmt.Sprint(p), secret) {
 			t.Errorf("%s: got %+v", c.want, p)
 			continue
 		}
-		if r := p.Resources[0]; r.Name+": "+r.Summary != c.want || r.Deletes != c.deletes {
+		if r := p.Resources[0]; r.Name+": "+r.Summary != c.want || r.IsDestructive != c.deletes {
 			t.Errorf("got %+v, want %s", r, c.want)
 		}
 	}
@@ -81,7 +81,7 @@ func TestDeletionsComeFirstAndNoWarningIsLost(t *testing.T) {
 	saved := shown(t, planned("homelabops_stack.held", "no-op", "{}", `{"name": "held"}`), planned("homelabops_stack.quiet", "no-op", "{}", "{}"),
 		update("wiki", "replace wiki; recreate, with downtime"), update("back", "replace db"), planned("other.z", "delete", "{}", "null"))
 
-	p := Of(saved, []terraform.Diagnostic{
+	p := Condense(saved, []terraform.Diagnostic{
 		warning("held", `Update held back (stack "held")`, "a major version."),
 		warning("wiki", `Stack "wiki" will be down for about 13s`, "the update stops all for a restore point.\n\nRestore points will be deleted: wiki-g0."),
 		warning("wiki", `Differences from Docker (stack "wiki")`, "a port."),
@@ -92,7 +92,7 @@ func TestDeletionsComeFirstAndNoWarningIsLost(t *testing.T) {
 
 	var got []string
 	for _, r := range p.Resources {
-		got = append(got, fmt.Sprintln(r.Name, r.Summary, r.Held, r.Notes, r.Warnings, r.Differences))
+		got = append(got, fmt.Sprintln(r.Name, r.Summary, r.HoldReasons, r.Notes, r.Warnings, r.Differences))
 	}
 	const want = `back replace db [] [] [{warning homelabops_stack.back Data will be restored it returns.}] []
 other.z DESTROY [] [] [] []

@@ -24,7 +24,7 @@ type change struct {
 func describe(planned terraform.ResourceChange) Resource {
 	c := change{planned, terraform.AsObject(planned.Change.Before), terraform.AsObject(planned.Change.After)}
 	r := newResource(c.Address, c.action(), "") // the summary is set below
-	r.Deletes = r.Action == Destroy || r.Action == Replace || c.removesPart()
+	r.IsDestructive = r.Action == Destroy || r.Action == Replace || c.removesPart()
 	if name := c.name(); name != "" && r.Action != Destroy && r.Action != Replace { // destructive changes show the full address
 		r.Name = name
 	}
@@ -218,12 +218,12 @@ func (c change) portChanges() (parts []string) {
 func (c change) removesPart() bool {
 	return c.IsOurs() && slices.ContainsFunc([]string{"services", "instances", "volumes"}, func(attribute string) bool {
 		isUnknown, _ := terraform.AsObject(c.Change.Unknown)[attribute].(bool)
-		return c.after != nil && !isUnknown && len(Missing(c.before.Child(attribute), c.after.Child(attribute))) > 0
+		return c.after != nil && !isUnknown && len(RemovedKeys(c.before.Child(attribute), c.after.Child(attribute))) > 0
 	})
 }
 
-// Missing returns the sorted keys that are in before but not in after.
-func Missing(before, after terraform.Object) []string {
+// RemovedKeys returns the sorted keys that are in before but not in after.
+func RemovedKeys(before, after terraform.Object) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(before)), func(key string) bool {
 		_, stays := after[key]
 		return stays

@@ -31,7 +31,7 @@ var dataLossTitles = []string{
 
 // MessageOf converts a diagnostic to a Message. If the diagnostic has a resource address, the redundant resource name is removed from its text.
 func MessageOf(d terraform.Diagnostic) Message {
-	m := Message{Severity: d.Severity, Place: d.Location(), Title: mask.Plain(d.Summary), Text: mask.Plain(d.Detail)}
+	m := Message{Severity: d.Severity, Location: d.Location(), Title: mask.Plain(d.Summary), Text: mask.Plain(d.Detail)}
 	if d.Address != "" {
 		m.Title = resourceInTitle.ReplaceAllString(m.Title, "")
 		m.Text = resourceInText.ReplaceAllString(m.Text, "")
@@ -39,11 +39,11 @@ func MessageOf(d terraform.Diagnostic) Message {
 	return m
 }
 
-// IsHold reports whether the message says that a new image build is held back, or is waiting for min_age.
-func (m Message) IsHold() bool { return m.Title == app.HeldTitle || m.Title == app.WaitsTitle }
+// IsHeldUpdate reports whether the message says that a new image build is held back, or is waiting for min_age.
+func (m Message) IsHeldUpdate() bool { return m.Title == app.HeldTitle || m.Title == app.WaitsTitle }
 
-// IsLoss reports whether the message says that data is deleted, overwritten or left behind.
-func (m Message) IsLoss() bool { return slices.Contains(dataLossTitles, m.Title) }
+// IsDataLoss reports whether the message says that data is deleted, overwritten or left behind.
+func (m Message) IsDataLoss() bool { return slices.Contains(dataLossTitles, m.Title) }
 
 // IsDowntime reports whether the message describes the downtime of an update.
 func (m Message) IsDowntime() bool {
@@ -54,7 +54,7 @@ func (m Message) IsDowntime() bool {
 func (r *Resource) addWarning(m Message) {
 	// The provider merges some warnings into another one, as a paragraph that begins with their title.
 	hasParagraph := func(title string) bool { return strings.Contains(m.Text, "\n\n"+title+": ") }
-	r.Deletes = r.Deletes || m.IsLoss() || slices.ContainsFunc(dataLossTitles, hasParagraph)
+	r.IsDestructive = r.IsDestructive || m.IsDataLoss() || slices.ContainsFunc(dataLossTitles, hasParagraph)
 
 	r.isRisky = r.isRisky || m.Title == app.UnprotectedTitle || m.Title == app.ExposedTitle
 
@@ -64,8 +64,8 @@ func (r *Resource) addWarning(m Message) {
 		_, r.Downtime, _ = strings.Cut(m.Title, app.WillBeDown)
 		r.Summary = withDowntime(r.Summary, r.Downtime, m.Text)
 		r.Notes = append(r.Notes, strings.Split(m.Text, "\n\n")[1:]...)
-	case m.IsHold():
-		r.Held = append(r.Held, m.Items()...)
+	case m.IsHeldUpdate():
+		r.HoldReasons = append(r.HoldReasons, m.Items()...)
 	case m.Title == compose.Differs: // differences from Docker
 		r.Differences = append(r.Differences, m.Items()...)
 	case m.Title == compose.Ignored: // Compose keys that have no effect
@@ -79,7 +79,7 @@ func (r *Resource) addWarning(m Message) {
 // urgency ranks data loss highest, followed by a loss of protection, so that long routine warnings don't bury them.
 func (m Message) urgency() int {
 	switch {
-	case m.IsLoss():
+	case m.IsDataLoss():
 		return 2
 	case m.Title == app.UnprotectedTitle, m.Title == app.ExposedTitle:
 		return 1

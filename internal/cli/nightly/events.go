@@ -87,7 +87,7 @@ func (n *jobRun) runAndRecord(ctx context.Context, variables []string, arguments
 
 		isDone := e.Type == "apply_complete" && e.Hook.IsChange()
 		switch {
-		case e.IsError(), isSuspectUpdate(e.Diagnostic), arguments[0] == "apply" && brief.MessageOf(e.Diagnostic).IsLoss():
+		case e.IsError(), isSuspectUpdate(e.Diagnostic), arguments[0] == "apply" && brief.MessageOf(e.Diagnostic).IsDataLoss():
 			n.addProblem(formatDiagnostic(e.Diagnostic))
 		case isDone && e.Hook.Action == "delete":
 			n.addProblem(e.Hook.Resource.Addr + ": Destroyed\nThis night has destroyed it.")

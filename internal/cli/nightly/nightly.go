@@ -176,7 +176,7 @@ func (n *jobRun) checkFinalPlan(ctx context.Context) []terraform.Diagnostic {
 	for _, d := range planned.Diagnostics() {
 		switch m := brief.MessageOf(d); {
 		case d.Severity != "warning" || d.Range == nil: // errors are already recorded, and a warning without a location is about Terraform itself
-		case m.IsHold():
+		case m.IsHeldUpdate():
 			n.recordHolds(d, m.Items())
 		default:
 			n.addProblem(formatDiagnostic(d))

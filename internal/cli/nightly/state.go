@@ -113,7 +113,7 @@ func (r resource) describeUpdate(before []resource) (text string, removedPart bo
 	}
 
 	for attribute, noun := range map[string]string{"services": "service", "instances": "replica"} { // no resource has both
-		if removed := brief.Missing(old.Values.Child(attribute), r.Values.Child(attribute)); len(removed) > 0 {
+		if removed := brief.RemovedKeys(old.Values.Child(attribute), r.Values.Child(attribute)); len(removed) > 0 {
 			lines = append(lines, fmt.Sprintf("This night has removed the %s %s.", noun, strings.Join(removed, ", ")))
 			removedPart = true
 		}

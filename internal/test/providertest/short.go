@@ -26,7 +26,7 @@ func (r *TestResource) Short(planned tftypes.Value, diagnostics []*tfprotov6.Dia
 	}
 
 	var lines []string
-	for _, one := range brief.Of(terraform.ShowOutput{Changes: []terraform.ResourceChange{change}}, warnings).Resources {
+	for _, one := range brief.Condense(terraform.ShowOutput{Changes: []terraform.ResourceChange{change}}, warnings).Resources {
 		lines = one.Paragraphs()
 		for _, w := range one.Warnings {
 			lines = append(lines, w.Title+": "+w.Text)
