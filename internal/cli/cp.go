@@ -91,9 +91,9 @@ func (c copyJob) validate() error {
 func (c copyJob) run(ctx context.Context, on server) error {
 	if c.backupID == "" && c.to.isLocal() {
 		return c.whileLocked(ctx, on, c.from, func(ctx context.Context, r replica) error {
-			instance := files.Open(ctx, on.Client, r.Instance, nil) // nil: read-only
+			instance := files.OpenInstance(ctx, on.Client, r.Instance, nil) // nil: read-only
 			defer instance.Close()
-			return c.copy(ctx, files.On(instance, c.from.path), files.Local())
+			return c.copy(ctx, files.SourceAt(instance, c.from.path), files.Local())
 		})
 	}
 
@@ -114,7 +114,7 @@ func (c copyJob) run(ctx context.Context, on server) error {
 			return err
 		}
 
-		instance := files.Open(ctx, on.Client, r.Instance, &user)
+		instance := files.OpenInstance(ctx, on.Client, r.Instance, &user)
 		defer instance.Close()
 		return c.copy(ctx, source, instance)
 	})
@@ -131,7 +131,7 @@ func (c copyJob) copy(ctx context.Context, from files.Source, to files.Side) err
 // source returns the source of a copy from the local machine or from a backup.
 func (c copyJob) source(ctx context.Context, on server) (files.Source, error) {
 	if c.from.isLocal() {
-		return files.On(files.Local(), c.from.path), nil
+		return files.SourceAt(files.Local(), c.from.path), nil
 	}
 
 	r, err := on.findReplica(ctx, c.from.nameAndService, c.index)

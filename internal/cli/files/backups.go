@@ -82,11 +82,11 @@ func (all Backups) suggestBackup(ctx context.Context, repoPath string) string {
 // Listing is the content of a path in one backup: the file itself, or the entries of the folder.
 type Listing struct {
 	ID    string
-	Files []Listed
+	Files []ListedFile
 }
 
-// Listed is a file or a folder in a Listing.
-type Listed struct {
+// ListedFile is a file or a folder in a Listing.
+type ListedFile struct {
 	Path     string // in the instance
 	IsFolder bool
 	Size     int64
@@ -124,7 +124,7 @@ func (all Backups) ListPath(ctx context.Context, i *inventory.Instance, name str
 
 		l := Listing{ID: all.snapshots[n].ID}
 		for _, one := range nodes {
-			l.Files = append(l.Files, Listed{path.Join(name, strings.TrimPrefix(one.Path, repoPath)), one.Mode.IsDir(), one.Size, one.Mtime})
+			l.Files = append(l.Files, ListedFile{path.Join(name, strings.TrimPrefix(one.Path, repoPath)), one.Mode.IsDir(), one.Size, one.Mtime})
 		}
 		listings = append(listings, l)
 	}

@@ -45,8 +45,8 @@ type Source struct {
 	walk func(visit func(entry) error) error
 }
 
-// On returns the Source for a path on a Side. If the path itself is a symbolic link, it is followed. Links inside a folder are copied as links.
-func On(side Side, name string) Source {
+// SourceAt returns the Source for a path on a Side. If the path itself is a symbolic link, it is followed. Links inside a folder are copied as links.
+func SourceAt(side Side, name string) Source {
 	return Source{name, func(visit func(entry) error) error { return walk(side, side.resolveLinks(name), ".", visit) }}
 }
 

@@ -24,8 +24,8 @@ type Instance struct {
 	trees    map[incus.FileTree]incus.Tree // open connections
 }
 
-// Open returns the Side for an instance. writer is the user who runs the instance's software, or nil if the instance is only read.
-func Open(ctx context.Context, server *incus.Client, i *inventory.Instance, writer *Owner) *Instance {
+// OpenInstance returns the Side for an instance. writer is the user who runs the instance's software, or nil if the instance is only read.
+func OpenInstance(ctx context.Context, server *incus.Client, i *inventory.Instance, writer *Owner) *Instance {
 	connCtx, disconnect := context.WithCancel(context.WithoutCancel(ctx))
 	context.AfterFunc(ctx, func() { time.AfterFunc(cleanupGracePeriod, disconnect) })
 
