@@ -46,7 +46,7 @@ func printSpace(out io.Writer, host string, items []space.Item) error {
 
 	// A version history records which versions have run on data outside volumes, so that no other major version starts on that data. The data may
 	// outlive its workload, so a caution precedes the commands that delete histories.
-	firstHistory := slices.IndexFunc(items, func(item space.Item) bool { return item.Protects })
+	firstHistory := slices.IndexFunc(items, func(item space.Item) bool { return item.ProtectsData })
 	for n, item := range items {
 		if n == firstHistory {
 			commands = append(commands, "", "Only if their data in folders, shares and external volumes is gone too:")
@@ -55,9 +55,9 @@ func printSpace(out io.Writer, host string, items []space.Item) error {
 		if item.Bytes != nil {
 			size = humanize.IBytes(*item.Bytes)
 		}
-		if item.Delete != "" {
+		if item.DeleteCommand != "" {
 			item.Note = "left over: " + item.Note
-			commands = append(commands, "  "+item.Delete)
+			commands = append(commands, "  "+item.DeleteCommand)
 		}
 		rows = append(rows, []string{item.Kind, item.Name, item.Owner, size, item.Note})
 	}

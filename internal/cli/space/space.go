@@ -20,15 +20,15 @@ import (
 
 // Item is one row of `homelabops df`, such as a pool, a volume or an image.
 type Item struct {
-	Kind   string  `json:"kind"`
-	Name   string  `json:"name"`
-	Owner  string  `json:"owner"`
-	Bytes  *uint64 `json:"bytes"` // nil if the size is unknown
-	Note   string  `json:"note"`
-	Delete string  `json:"delete"` // the command that deletes the item; set only for a leftover
-	// Protects is set for a version history. The provider uses that history to keep a different major version from starting on data outside volumes,
+	Kind          string  `json:"kind"`
+	Name          string  `json:"name"`
+	Owner         string  `json:"owner"`
+	Bytes         *uint64 `json:"bytes"` // nil if the size is unknown
+	Note          string  `json:"note"`
+	DeleteCommand string  `json:"delete"` // the command that deletes the item; set only for a leftover
+	// ProtectsData is set for a version history. The provider uses that history to keep a different major version from starting on data outside volumes,
 	// and such data may still exist.
-	Protects bool `json:"protects_data"`
+	ProtectsData bool `json:"protects_data"`
 }
 
 // List returns the items of a project, in an order in which their Delete commands can be run.
@@ -69,7 +69,7 @@ func (s serverState) volumeItems() (all []Item) {
 			command = append(command, "--target", v.node)
 		}
 		if s.isLeftoverVolume(v) {
-			item.Delete = shellquote.Join(command...)
+			item.DeleteCommand = shellquote.Join(command...)
 		}
 		all = append(all, item)
 	}
@@ -117,7 +117,7 @@ func (s serverState) imageItems() (all []Item) {
 			item.Note, _, _ = strings.Cut(i.UpdateSource.Alias, "@")
 		}
 		if s.isLeftoverImage(i) {
-			item.Delete = shellquote.Join("incus", "image", "delete", "--project", s.project, item.Name)
+			item.DeleteCommand = shellquote.Join("incus", "image", "delete", "--project", s.project, item.Name)
 		}
 		all = append(all, item)
 	}
@@ -130,17 +130,17 @@ func (s serverState) profileItems() (all []Item) {
 	for _, p := range s.profiles {
 		item := Item{Kind: "profile", Name: p.Name, Owner: rollout.OwnerOfHistory(s.project, p.Profile), Note: "a lock"}
 		if p.Config[app.KeyHistory] != "" {
-			item.Protects = true
+			item.ProtectsData = true
 			item.Note = "the versions that have run on data outside volumes"
 		}
 		if s.isLeftoverProfile(item.Owner) {
-			item.Delete = shellquote.Join("incus", "profile", "delete", "--project", s.lockProject, p.Name)
+			item.DeleteCommand = shellquote.Join("incus", "profile", "delete", "--project", s.lockProject, p.Name)
 			all = append(all, item)
 		}
 	}
 
 	if s.hasNoWorkloads() && s.lockProject == lease.DefaultProject {
-		all = append(all, Item{Kind: "project", Name: s.lockProject, Note: "for locks", Delete: "incus project delete " + s.lockProject})
+		all = append(all, Item{Kind: "project", Name: s.lockProject, Note: "for locks", DeleteCommand: "incus project delete " + s.lockProject})
 	}
 	return all
 }
