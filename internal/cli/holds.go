@@ -153,8 +153,8 @@ func (s server) noticesOf(ctx context.Context, r replica, all replicas) (found [
 	last, isHeld := app.LastUpdateOf(r.Config), false
 	if r.followSettings().followsTag {
 		if image, err := s.imageOf(r); err == nil && image != nil {
-			if u, _ := image.checkMovedTag(ctx, all); u.Held != "" {
-				add("held", "%s %s", u.Available, strings.Replace(u.Held, "held: ", "is not installed: ", 1))
+			if u, _ := image.checkMovedTag(ctx, all); u.HoldReason != "" {
+				add("held", "%s %s", u.Available, strings.Replace(u.HoldReason, "held: ", "is not installed: ", 1))
 				isHeld = true
 			}
 		}

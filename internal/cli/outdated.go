@@ -27,15 +27,15 @@ import (
 
 // update is one row of the output: a build or version that is available for a workload, or the error that prevented the check.
 type update struct {
-	Name      string         `json:"name"`
-	Service   string         `json:"service"`
-	Image     string         `json:"image"`
-	Available string         `json:"available"`
-	Moved     bool           `json:"moved"` // the current tag points to a different build
-	Change    version.Change `json:"change"`
-	Note      string         `json:"note"`
-	Held      string         `json:"held"` // why a plan won't install the update, or when it was rolled back
-	Error     string         `json:"error"`
+	Name        string         `json:"name"`
+	Service     string         `json:"service"`
+	Image       string         `json:"image"`
+	Available   string         `json:"available"`
+	HasTagMoved bool           `json:"moved"` // the current tag points to a different build
+	Change      version.Change `json:"change"`
+	Note        string         `json:"note"`
+	HoldReason  string         `json:"held"` // why a plan won't install the update, or when it was rolled back
+	Error       string         `json:"error"`
 }
 
 func outdatedCommand(s *serverOptions) *cobra.Command {
@@ -84,9 +84,9 @@ func printUpdates(out io.Writer, all []update) error {
 
 	rows := [][]string{{"NAME", "SERVICE", "IMAGE", "AVAILABLE", "CHANGE", "NOTE"}}
 	for _, u := range all {
-		if u.Held != "" {
-			u.Note = u.Held
-		} else if u.Moved {
+		if u.HoldReason != "" {
+			u.Note = u.HoldReason
+		} else if u.HasTagMoved {
 			u.Note = strings.TrimSuffix("the tag has moved; "+u.Note, "; ")
 		}
 		name, _, _ := strings.Cut(u.Image, "@")
@@ -187,12 +187,12 @@ func (i runningImage) updates(ctx context.Context, others replicas) (all []updat
 	last := app.LastUpdateOf(i.Config) // last.Image is set if the last update was rolled back
 	for n, u := range all {
 		if strings.HasSuffix(last.Image, ":"+u.Available) {
-			all[n].Held = "rolled back on " + last.Time.Format(dayLayout)
+			all[n].HoldReason = "rolled back on " + last.Time.Format(dayLayout)
 		}
 	}
 
 	u, err := i.checkMovedTag(ctx, others)
-	if u.Moved {
+	if u.HasTagMoved {
 		all = slices.Insert(all, 0, u)
 	}
 	return all, err
@@ -212,13 +212,13 @@ func (i runningImage) checkMovedTag(ctx context.Context, others replicas) (updat
 	present.Version = cmp.Or(present.Version, i.Tags.Version)
 	u := i.rules.classify(present.Version, cmp.Or(latest.Version, i.tag))
 	u.Available = latest.String()
-	u.Moved = true
+	u.HasTagMoved = true
 	if err == nil {
 		hasData := slices.ContainsFunc(others, func(r replica) bool { return r.workloadName() == i.workloadName() && r.hasData() })
 		m := movedTag{
 			followSettings: i.followSettings(), running: present, latest: latest, lastUpdate: app.LastUpdateOf(i.Config), rules: i.rules, hasData: hasData,
 		}
-		u.Held = m.whyHeld(time.Now())
+		u.HoldReason = m.whyHeld(time.Now())
 	}
 	return u, err
 }
