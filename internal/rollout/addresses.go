@@ -78,7 +78,7 @@ func reserveAddresses(ctx context.Context, r *run) (map[string]netip.Addr, error
 	}
 
 	inUse := table.Observe(project.Instances)
-	reserved, err := preflight.EnterAddresses(changeOf(r), table, inUse, idle)
+	reserved, err := preflight.AllocateAddresses(changeOf(r), table, inUse, idle)
 	if err != nil {
 		return nil, err
 	}

@@ -276,5 +276,5 @@ func (b *rollback) upstreamDataTexts(ctx context.Context, kind error) []string {
 	if stores = slices.DeleteFunc(stores, b.group.Point.Has); len(stores) == 0 {
 		return nil
 	}
-	return []string{"The " + preflight.DataOf(stores) + " was not rolled back. If the new version has migrated it, restore it from a backup."}
+	return []string{"The " + preflight.DescribeDataOf(stores) + " was not rolled back. If the new version has migrated it, restore it from a backup."}
 }

@@ -174,7 +174,7 @@ func (c *forecaster) warnOfDowntime(ctx context.Context, services []rollout.Plan
 	if limits := c.facts.rollbackLimits(caches); kind != plan.StackReplace && limits != "" {
 		text += "\n\n" + limits
 	}
-	c.warnings.Add(app.Warning{Title: subject + app.WillBeDown + estimate.About(), Text: app.UnlessReplaced + text, Kind: app.DowntimeNotice})
+	c.warnings.Add(app.Warning{Title: subject + app.WillBeDown + estimate.Summary(), Text: app.UnlessReplaced + text, Kind: app.DowntimeNotice})
 	return nil
 }
 

@@ -26,7 +26,7 @@ func Downtime(noun string, p plan.Plan, estimate *preflight.Estimate) app.Warnin
 		reason = " because " + p.Reason
 	}
 	if estimate != nil {
-		duration, expected = estimate.About(), " "+estimate.String()
+		duration, expected = estimate.Summary(), " "+estimate.String()
 	} else if p.TakesPoint() {
 		reason += ". This time excludes snapshots of volumes, which in some pools take longer with more data"
 	}

@@ -100,7 +100,7 @@ func (p *Planning) notePlacement() {
 // unreached is the part of look that a plan without changes has too. Errors are left to the refresh.
 func (p *Planning) unreached(ctx context.Context) app.Warnings {
 	want := p.Draft.Want
-	if !p.Connection.Known() || p.Plan == nil || p.Mode() != fleet.Cluster || !preflight.NeedsReach(want.App, *p.Plan) {
+	if !p.Connection.Known() || p.Plan == nil || p.Mode() != fleet.Cluster || !preflight.ConnectsToOthers(want.App, *p.Plan) {
 		return nil
 	}
 	now, err := p.Connection.Reader.Observe(ctx, want.App.Name, p.seen)

@@ -69,11 +69,11 @@ func (c PlannedChange) getNetwork(ctx context.Context, name string) (*incus.Netw
 	return c.Incus.GetNetwork(ctx, name)
 }
 
-// EnterAddresses allocates an address in table for each new instance, and returns the addresses keyed by replica. It first reconciles the table with
+// AllocateAddresses allocates an address in table for each new instance, and returns the addresses keyed by replica. It first reconciles the table with
 // the addresses that are in use. idleApps lists the Apps that have no apply in progress, whose unused addresses can therefore be freed.
 //
 // An address that the user has configured is recorded in the table but not returned, because the instance's device already specifies it.
-func EnterAddresses(c PlannedChange, table *addresses.Allocations, inUse addresses.InUse, idleApps []string) (map[string]netip.Addr, error) {
+func AllocateAddresses(c PlannedChange, table *addresses.Allocations, inUse addresses.InUse, idleApps []string) (map[string]netip.Addr, error) {
 	*table = table.Reconcile(inUse, idleApps)
 
 	name := c.Want.App.Name
@@ -132,7 +132,7 @@ func (c PlannedChange) addressProblems(ctx context.Context) ([]inventory.Problem
 
 	inUse := table.Observe(c.Seen.Project.Instances)
 	appsWithUnusedAddresses := table.Unseen(inUse)
-	if _, err = EnterAddresses(c, table, inUse, appsWithUnusedAddresses); err == nil {
+	if _, err = AllocateAddresses(c, table, inUse, appsWithUnusedAddresses); err == nil {
 		return nil, nil
 	}
 

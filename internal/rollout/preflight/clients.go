@@ -24,9 +24,9 @@ const maxWaitingRange = 32
 
 // Clients describes what clients experience during the downtime of an update.
 type Clients struct {
-	Waits  bool     // at least some clients wait instead of getting an error
-	AtOnce bool     // clients may reach the new version before it has passed its health gate
-	Errors []string // sentences for the user that say which clients get errors, and why
+	SomeWait       bool     // at least some clients wait instead of getting an error
+	SkipHealthGate bool     // clients may reach the new version before it has passed its health gate
+	Errors         []string // sentences for the user that say which clients get errors, and why
 }
 
 // predictClients returns what the clients of the changed Apps experience during the estimated downtime.
@@ -61,10 +61,10 @@ func predictClients(changes []PlannedChange, e Estimate) (clients Clients) {
 			continue
 		}
 
-		clients.Waits = true
+		clients.SomeWait = true
 		startsWithOpenPorts := c.Want.MayKeepPorts() && len(a.Ports) > 0
 		if startsWithOpenPorts && c.Plan.Has(plan.Replace) {
-			clients.AtOnce = true
+			clients.SkipHealthGate = true
 		}
 		if limit := c.Want.Rollout.ClientWait; e.Time > limit {
 			addErrors("Clients get errors after %s, which is rollout.client_wait.", retry.Text(limit))

@@ -51,8 +51,8 @@ func (e *Estimate) Add(d time.Duration, purpose string) { e.add(d, "%s", purpose
 
 func inSeconds(d time.Duration) string { return retry.Text(max(d.Round(time.Second), time.Second)) }
 
-// About returns the estimated time in a form that suits a title, such as "about 14s".
-func (e Estimate) About() string {
+// Summary returns the estimated time in a form that suits a title, such as "about 14s".
+func (e Estimate) Summary() string {
 	if len(e.unknownSteps) > 0 {
 		return "more than " + inSeconds(e.Time)
 	}
@@ -72,10 +72,10 @@ func (e Estimate) String() string {
 	}
 	text := fmt.Sprintf("Expected: %s. A migration can take up to %s.", strings.Join(lines, "; "), retry.Text(limit))
 
-	if e.Clients.Waits {
+	if e.Clients.SomeWait {
 		text += " " + app.ClientsWait
 	}
-	if e.Clients.AtOnce {
+	if e.Clients.SkipHealthGate {
 		text += " Without min_healthy_time, they reach the new version as soon as it listens."
 	}
 	if len(e.Clients.Errors) > 0 {

@@ -24,8 +24,8 @@ type upstreamPlacement struct {
 	hasPublishedPorts bool     // published ports are reachable from other nodes
 }
 
-// NeedsReach reports whether the instances of an App connect to other instances.
-func NeedsReach(a renderer.App, p plan.Plan) bool {
+// ConnectsToOthers reports whether the instances of an App connect to other instances.
+func ConnectsToOthers(a renderer.App, p plan.Plan) bool {
 	return !a.IsService() && (len(a.Upstreams) > 0 || replicasFormCluster(p))
 }
 
@@ -39,7 +39,7 @@ func replicasFormCluster(p plan.Plan) bool {
 // ReachProblems returns a problem if the App's replicas may be unable to reach each other or an upstream. The problem is an error for a new App, and
 // only a warning if the App is already deployed or may be using the upstream's published ports.
 func ReachProblems(ctx context.Context, c PlannedChange) (all []inventory.Problem) {
-	if c.Site.Mode != fleet.Cluster || !NeedsReach(c.Want.App, c.Plan) {
+	if c.Site.Mode != fleet.Cluster || !ConnectsToOthers(c.Want.App, c.Plan) {
 		return nil
 	}
 	name, ownNodes := c.Want.App.Name, c.ownNodes()

@@ -46,13 +46,13 @@ func UpstreamWarnings(ctx context.Context, c PlannedChange) (all []inventory.Pro
 			"a rollback of this update does not restore the %s. "+
 				"If the new version migrates that data and then fails, the old version may no longer work. "+
 				"If the data belongs to this App, set restore = true in upstreams. "+
-				"If other Apps share the data, back it up first. Setting restore = false hides this warning", DataOf(withData))})
+				"If other Apps share the data, back it up first. Setting restore = false hides this warning", DescribeDataOf(withData))})
 	}
 	return all, err
 }
 
-// DataOf returns a phrase for messages, such as "data of upstream App db".
-func DataOf(upstreams []string) string {
+// DescribeDataOf returns a phrase for messages, such as "data of upstream App db".
+func DescribeDataOf(upstreams []string) string {
 	if len(upstreams) == 1 {
 		return "data of upstream App " + upstreams[0]
 	}
