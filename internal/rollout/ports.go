@@ -43,7 +43,7 @@ func (g *group) tryPortsInToolbox(ctx context.Context) error {
 		err := toolbox.Use(ctx, first.run.instances, at, func(tools *toolbox.Toolbox) error {
 			for _, n := range byNode[node] {
 				_, devices := n.run.site.Expand(n.rep.want.Spec)
-				subject := publish.Backend{App: n.run.appName, Node: node, Service: true, Devices: devices}
+				subject := publish.Backend{App: n.run.appName, Node: node, IsService: true, Devices: devices}
 				err := n.run.router.TryPortsIn(ctx, tools.Name(), subject, n.run.seen.Project)
 				if errors.Is(err, inventory.ErrRefused) {
 					refusal = n.run.unchangedFailure(nil, "publish the ports", err)

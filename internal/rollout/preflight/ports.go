@@ -41,7 +41,7 @@ func (c PlannedChange) portProblems(ctx context.Context) ([]inventory.Problem, e
 		if t.Action == plan.Remove || t.Action == plan.Skip {
 			continue
 		}
-		backend := publish.Backend{App: a.Name, VM: a.VM, Service: a.IsService(), Node: c.expectedNode(c.refreshed(t))}
+		backend := publish.Backend{App: a.Name, VM: a.VM, IsService: a.IsService(), Node: c.expectedNode(c.refreshed(t))}
 		if !slices.ContainsFunc(backends, func(s publish.Backend) bool { return s.Node == backend.Node }) {
 			_, backend.Devices = c.Site.Expand(c.Plan.Rendered[t.Replica.Key].Spec)
 			backends = append(backends, backend)

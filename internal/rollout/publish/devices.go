@@ -88,7 +88,7 @@ func devicesOf(backend Backend, bindings []app.Published, relayTarget string) de
 	targets := map[relayKey][]string{}
 	for _, b := range bindings {
 		switch key := (relayKey{b.Protocol, b.Address}); {
-		case b.Address.IsLoopback(), backend.Service && b.Address.Is6(): // no NAT on loopback, and no IPv6 on the bridge of a stack's service
+		case b.Address.IsLoopback(), backend.IsService && b.Address.Is6(): // no NAT on loopback, and no IPv6 on the bridge of a stack's service
 			ports[key], targets[key] = append(ports[key], b.ListenText()), append(targets[key], b.TargetText())
 		case b.Address.Is4(): // with a wildcard address as the target, Incus finds the instance's address itself
 			all.add(asNAT, b.Protocol, b.Address, b.ListenText(), "0.0.0.0", b.TargetText())

@@ -181,16 +181,16 @@ func (p *Publisher) Release(ctx context.Context, i *inventory.Instance) error {
 	return p.eachNode(ctx, func(n nodeInstances) error { return p.moveAwayFrom(ctx, n, n.named(i.Name), noDevices) })
 }
 
-// Vacate is like Release, but closes the ports as Close does if no other instance can take them. Call it before stopping an instance. Incus itself
+// ReleaseOrClose is like Release, but closes the ports as Close does if no other instance can take them. Call it before stopping an instance. Incus itself
 // removes NAT only after the stop. A connection that begins during the stop would stay routed to the old IP address, and hang until a successor
 // has that address.
-func (p *Publisher) Vacate(ctx context.Context, i *inventory.Instance) error {
+func (p *Publisher) ReleaseOrClose(ctx context.Context, i *inventory.Instance) error {
 	return p.eachNode(ctx, func(n nodeInstances) error { return p.moveAwayFrom(ctx, n, n.named(i.Name), devicesToCloseBeforeStop) })
 }
 
-// Retract takes the ports from an instance that is being rolled back, and makes sure that it never gets them again. If no other instance can take
+// RevokeForRollback takes the ports from an instance that is being rolled back, and makes sure that it never gets them again. If no other instance can take
 // the ports, they are closed only if stopsFirst is set, which means that the instance stops before the old instance is started again.
-func (p *Publisher) Retract(ctx context.Context, i *inventory.Instance, stopsFirst bool) error {
+func (p *Publisher) RevokeForRollback(ctx context.Context, i *inventory.Instance, stopsFirst bool) error {
 	return p.eachNode(ctx, func(n nodeInstances) error {
 		leaving := n.named(i.Name)
 		if leaving != nil {
@@ -226,20 +226,20 @@ func (p *Publisher) Open(ctx context.Context) error {
 	})
 }
 
-// KeepAll makes all replicas eligible for ports, including those that the apply was going to remove. After a rollback, they serve again.
-func (p *Publisher) KeepAll() { p.isConfigured = func(string) bool { return true } }
+// AllowAllReplicas makes all replicas eligible for ports, including those that the apply was going to remove. After a rollback, they serve again.
+func (p *Publisher) AllowAllReplicas() { p.isConfigured = func(string) bool { return true } }
 
-// PassOn returns the NAT devices of an instance, so that its successor can start with them. The successor then gets clients as soon as it listens,
+// NATForSuccessor returns the NAT devices of an instance, so that its successor can start with them. The successor then gets clients as soon as it listens,
 // before it is promoted.
-func (p *Publisher) PassOn(from *inventory.Instance, successor string) map[string]map[string]string {
+func (p *Publisher) NATForSuccessor(from *inventory.Instance, successor string) map[string]map[string]string {
 	p.mayHaveServed.Store(successor, true)
 	return devices(from.PortDevices()).filter(isNAT)
 }
 
-// Try returns an error if one of the App's new ports is already in use on a node. To detect processes of the host, it briefly adds probe devices to
+// ProbePorts returns an error if one of the App's new ports is already in use on a node. To detect processes of the host, it briefly adds probe devices to
 // a running container of the App: relays that fail to start if their port is taken. On a node without such a container, the check happens later,
 // when the ports are opened.
-func (p *Publisher) Try(ctx context.Context) error {
+func (p *Publisher) ProbePorts(ctx context.Context) error {
 	return p.eachNode(ctx, func(n nodeInstances) error {
 		i := n.find(func(i *inventory.Instance) bool { return p.mayServe(i) && p.isConfigured(i.Tags.Replica) && !i.VM })
 		if i == nil {
@@ -253,10 +253,10 @@ func (p *Publisher) Try(ctx context.Context) error {
 	})
 }
 
-// TryIn is like Try, for an App without a running container. future describes the instance that will get the ports, and helper names a temporary
-// container on the same node, which gets the probe devices. TryIn skips ports that other instances have, because the same apply may free them. It
+// ProbePortsIn is like Try, for an App without a running container. future describes the instance that will get the ports, and helper names a temporary
+// container on the same node, which gets the probe devices. ProbePortsIn skips ports that other instances have, because the same apply may free them. It
 // takes no lock, so it must not run concurrently with another method.
-func (p *Publisher) TryIn(ctx context.Context, helper string, planned Backend, project inventory.Project) error {
+func (p *Publisher) ProbePortsIn(ctx context.Context, helper string, planned Backend, project inventory.Project) error {
 	var taken []app.Published
 	for _, raw := range project.Instances {
 		taken = append(taken, devices(raw.ExpandedDevices).listeners()...)
@@ -279,14 +279,14 @@ func (p *Publisher) TryIn(ctx context.Context, helper string, planned Backend, p
 	return checkTogetherThenEach(probed, func(some []app.Published) error { return p.probe(ctx, i, probesOf(some, nil, nil)) })
 }
 
-// Served reports whether this apply may have made ports route to an instance.
-func (p *Publisher) Served(instance string) bool {
+// MayHaveServed reports whether this apply may have made ports route to an instance.
+func (p *Publisher) MayHaveServed(instance string) bool {
 	_, served := p.mayHaveServed.Load(instance)
 	return served
 }
 
-// Switched reports whether this apply has opened ports.
-func (p *Publisher) Switched() bool {
+// HasOpenedPorts reports whether this apply has opened ports.
+func (p *Publisher) HasOpenedPorts() bool {
 	for range p.mayHaveServed.Range {
 		return true
 	}

@@ -37,11 +37,11 @@ const dnsPort = 53
 
 // Backend describes an existing or planned instance that publishes ports.
 type Backend struct {
-	App     string
-	Node    string // ignored on a standalone server; empty if it isn't chosen yet
-	VM      bool
-	Service bool                         // it is a service of a stack, whose bridge has no IPv6; as in Docker, a relay serves IPv6 clients
-	Devices map[string]map[string]string // including the devices from profiles
+	App       string
+	Node      string // ignored on a standalone server; empty if it isn't chosen yet
+	VM        bool
+	IsService bool                         // it is a service of a stack, whose bridge has no IPv6; as in Docker, a relay serves IPv6 clients
+	Devices   map[string]map[string]string // including the devices from profiles
 }
 
 // refusal is an error that says why a port can't be published as configured, as opposed to a failed request. It matches inventory.ErrRefused.
@@ -79,9 +79,9 @@ func (s *server) bindings(ctx context.Context, backend Backend, p app.Published)
 	// First add the bindings that need a relay.
 	hasNoAddress := !p.Address.IsValid() // p is published on all addresses, of both IP versions
 	switch address, isOnLoopback := p.Loopback(); {
-	case backend.Service && p.Address.Is6(): // the bridge of a stack has no IPv6, so NAT can't work
+	case backend.IsService && p.Address.Is6(): // the bridge of a stack has no IPv6, so NAT can't work
 		return []app.Published{p}, nil
-	case backend.Service && isOnLoopback && hasNoAddress && !p.Has(p.Protocol, dnsPort):
+	case backend.IsService && isOnLoopback && hasNoAddress && !p.Has(p.Protocol, dnsPort):
 		// One relay on [::] serves the IPv6 clients and those on 127.0.0.1. It can't have the DNS port, which the DNS servers of the bridges use.
 		add(netip.IPv6Unspecified())
 	case isOnLoopback && !backend.VM:
@@ -99,7 +99,7 @@ func (s *server) bindings(ctx context.Context, backend Backend, p app.Published)
 	wildcards := []netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()}
 	wildcards = slices.DeleteFunc(wildcards, func(w netip.Addr) bool {
 		isOtherIPVersion := p.Address.IsValid() && p.Address.Is4() != w.Is4()
-		return isOtherIPVersion || (backend.Service && w.Is6())
+		return isOtherIPVersion || (backend.IsService && w.Is6())
 	})
 	for _, wildcard := range wildcards {
 		addresses, err := s.natAddresses(ctx, backend, p, wildcard)

@@ -165,7 +165,7 @@ func (p *Publisher) addNAT(ctx context.Context, i, withAddresses *inventory.Inst
 }
 
 func (p *Publisher) backendOf(i *inventory.Instance) Backend {
-	return Backend{App: p.appName, Node: i.Node, VM: i.VM, Service: i.Config[app.KeyStack] != "", Devices: i.Devices}
+	return Backend{App: p.appName, Node: i.Node, VM: i.VM, IsService: i.Config[app.KeyStack] != "", Devices: i.Devices}
 }
 
 // bindings expands published ports into one binding for each host address on which the instance needs a device.

@@ -79,7 +79,7 @@ func (r *Router) WarnOfClosedTargets(ctx context.Context, instance string) {
 		}
 	}
 	for _, p := range r.route.App.Ports {
-		if p.Protocol == "tcp" && p.Count == 1 && r.route.Ports.Switched() {
+		if p.Protocol == "tcp" && p.Count == 1 && r.route.Ports.HasOpenedPorts() {
 			warnIfClosed(p.Target, "Published port is closed", fmt.Sprintf("In the entry %q of ports, the last number must be", p))
 		}
 	}

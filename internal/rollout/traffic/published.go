@@ -28,12 +28,12 @@ func (p published) commit(ctx context.Context) error { return p.Open(ctx) }
 func (published) delete(context.Context) error { return nil }
 
 // TryPorts returns an error if a port that is new to the App is already in use on the host. It doesn't affect clients.
-func (r *Router) TryPorts(ctx context.Context) error { return r.route.Ports.Try(ctx) }
+func (r *Router) TryPorts(ctx context.Context) error { return r.route.Ports.ProbePorts(ctx) }
 
 // TryPortsIn is like TryPorts, for an App without a running container. It tests the ports of the planned instance from the temporary container
 // named helper.
 func (r *Router) TryPortsIn(ctx context.Context, helper string, planned publish.Backend, project inventory.Project) error {
-	return r.route.Ports.TryIn(ctx, helper, planned, project)
+	return r.route.Ports.ProbePortsIn(ctx, helper, planned, project)
 }
 
 // OpenPorts routes the published ports of each node to a promoted instance, and warns about ports that then don't respond. It undoes ClosePorts.
@@ -51,7 +51,7 @@ func (r *Router) OpenPorts(ctx context.Context) error {
 
 // ReopenPorts is like OpenPorts, for the end of a rollback: replicas that the apply was going to remove may get the ports too.
 func (r *Router) ReopenPorts(ctx context.Context) error {
-	r.route.Ports.KeepAll()
+	r.route.Ports.AllowAllReplicas()
 	return r.OpenPorts(ctx)
 }
 
@@ -78,12 +78,12 @@ func (r *Router) KeepPorts(ctx context.Context) error { return r.route.Ports.Clo
 
 // PassOnPorts returns the NAT devices of from. A successor that starts with them gets clients as soon as it listens.
 func (r *Router) PassOnPorts(from *inventory.Instance, successor string) map[string]map[string]string {
-	return r.route.Ports.PassOn(from, successor)
+	return r.route.Ports.NATForSuccessor(from, successor)
 }
 
 // Vacate takes the published ports from an instance that is about to stop. It moves them to another instance of the node, or else closes them.
 func (r *Router) Vacate(ctx context.Context, i *inventory.Instance) error {
-	return r.route.Ports.Vacate(ctx, i)
+	return r.route.Ports.ReleaseOrClose(ctx, i)
 }
 
 // Retract takes the published ports from an instance that is being rolled back. If no other instance of its node can take them, they are closed only
@@ -91,7 +91,7 @@ func (r *Router) Vacate(ctx context.Context, i *inventory.Instance) error {
 //
 // Retract returns only temporary errors. Other errors become a warning, because the rollback must continue.
 func (r *Router) Retract(ctx context.Context, i *inventory.Instance, stopsFirst bool) error {
-	err := r.route.Ports.Retract(ctx, i, stopsFirst)
+	err := r.route.Ports.RevokeForRollback(ctx, i, stopsFirst)
 	if err == nil || retry.Temporary(err) {
 		return err
 	}

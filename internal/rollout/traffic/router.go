@@ -183,7 +183,7 @@ func (r *Router) Switched() bool { return r.endpoint.wasSwitched() }
 
 // Served reports whether this apply may have pointed the endpoint or published ports at an instance.
 func (r *Router) Served(instance string) bool {
-	return r.endpoint.hasServed(instance) || r.route.Ports.Served(instance)
+	return r.endpoint.hasServed(instance) || r.route.Ports.MayHaveServed(instance)
 }
 
 // RoutesTo reports whether an endpoint of the App points to an instance.
