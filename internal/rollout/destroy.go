@@ -91,7 +91,7 @@ func (e *Engine) destroy(ctx context.Context, name string, prior inventory.App) 
 	route := traffic.Route{Before: seen, Ports: d.newPublisher(seen, nil, nil)}
 	d.volumes, d.router = e.newVolumes(seen, d.warn), traffic.NewRouter(e.Incus, e.newUpstreams(), route, d.warn)
 	defer d.router.Close()
-	d.router.Abandon(ctx)
+	d.router.AnnounceDestroy(ctx)
 	images, _ := d.pointStore().ImagesOf(ctx, seen) // after an error, an image stays on the server
 	maps.Copy(images, image.DownloadedFor(seen))
 	err = d.run(ctx)

@@ -32,7 +32,7 @@ func (e *Engine) Halt(ctx context.Context, name string, prior inventory.App) (ap
 	// The router switches traffic. Its publisher gets no ports and no instances, because a stopped App publishes nothing.
 	s.router = traffic.NewRouter(locked.Incus, locked.newUpstreams(), traffic.Route{Before: seen, Ports: s.newPublisher(seen, nil, nil)}, s.warn)
 	defer s.router.Close()
-	s.router.Pause(ctx) // tell the Apps that depend on this one
+	s.router.AnnounceStop(ctx) // tell the Apps that depend on this one
 	for _, i := range slices.Backward(seen.Instances()) {
 		if err := retry.WhileTemporary(ctx, s.Clock, func() error { return s.halt(ctx, i) }); err != nil {
 			return s.warnings, adviseRetry(ctx, s.partwayFailure("stop "+i.Name, i.Name, err))

@@ -61,7 +61,7 @@ func (r *run) stopOld(ctx context.Context, rep *replica) error {
 	defer stop()
 	rep.stopping(r.Clock.Now())
 	if !r.keepsPorts {
-		if err := r.router.Vacate(ctx, rep.Current); err != nil {
+		if err := r.router.ReleaseOrClosePorts(ctx, rep.Current); err != nil {
 			return err
 		}
 	}
@@ -168,7 +168,7 @@ func (r *run) renameNew(ctx context.Context, rep *replica) error {
 	if rep.inheritsAddress() {
 		var ports map[string]map[string]string
 		if r.keepsPorts {
-			ports = r.router.PassOnPorts(rep.Current, rep.next.Name)
+			ports = r.router.NATForSuccessor(rep.Current, rep.next.Name)
 		}
 		if err := r.instances.SetAddress(ctx, rep.next.Name, rep.spot.Address, ports); err != nil {
 			return err

@@ -20,7 +20,7 @@ func (s *scope) newPublisher(seen inventory.App, ports []app.Published, staying 
 
 // tryPorts refuses ports that a process of the server has, before any instance is changed.
 func (s *scope) tryPorts(ctx context.Context) error {
-	if err := s.router.TryPorts(ctx); err != nil {
+	if err := s.router.ProbePorts(ctx); err != nil {
 		return s.unchangedFailure(nil, "publish the ports", err)
 	}
 	return nil
@@ -44,7 +44,7 @@ func (g *group) tryPortsInToolbox(ctx context.Context) error {
 			for _, n := range byNode[node] {
 				_, devices := n.run.site.Expand(n.rep.want.Spec)
 				subject := publish.Backend{App: n.run.appName, Node: node, IsService: true, Devices: devices}
-				err := n.run.router.TryPortsIn(ctx, tools.Name(), subject, n.run.seen.Project)
+				err := n.run.router.ProbePortsIn(ctx, tools.Name(), subject, n.run.seen.Project)
 				if errors.Is(err, inventory.ErrRefused) {
 					refusal = n.run.unchangedFailure(nil, "publish the ports", err)
 				}

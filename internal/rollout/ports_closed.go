@@ -62,7 +62,7 @@ func closePorts(r *run, ctx context.Context) error {
 	r.closedAt = r.Clock.Now()
 	r.keepsPorts = r.mayKeepPorts()
 	if r.keepsPorts {
-		return failedTo("close its ports", r.router.KeepPorts(ctx))
+		return failedTo("close its ports", r.router.ClosePortsExceptNAT(ctx))
 	}
 	// Also cut the open connections, because the App keeps running and its volumes may be snapshotted before closeKeptPorts runs.
 	if r.want.KeepsRunning && len(r.want.App.Volumes) > 0 {

@@ -37,7 +37,7 @@ func (r *run) promote(ctx context.Context, rep *replica) error {
 	}
 	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout)
 	defer stop()
-	if err := r.router.Refresh(ctx, rep.next.Seen); err != nil {
+	if err := r.router.RefreshUpstreams(ctx, rep.next.Seen); err != nil {
 		return err
 	}
 	rep.requested.promotion = true
@@ -74,7 +74,7 @@ func (r *run) promote(ctx context.Context, rep *replica) error {
 	if err := r.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, tags); err != nil {
 		return err
 	}
-	r.router.Reset(rep.next.Name) // the old instance was withdrawn, and may have had the same name
+	r.router.ResetOverrides(rep.next.Name) // the old instance was withdrawn, and may have had the same name
 	return nil
 }
 

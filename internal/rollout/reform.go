@@ -158,7 +158,7 @@ func (s *scope) switchClusters(ctx context.Context, old, next []*inventory.Insta
 // others would start an election.
 func (s *scope) stopTogether(ctx context.Context, instances []*inventory.Instance) error {
 	for _, i := range instances {
-		if err := s.router.Vacate(ctx, i); err != nil { // take its published ports away
+		if err := s.router.ReleaseOrClosePorts(ctx, i); err != nil { // take its published ports away
 			return err
 		}
 	}

@@ -60,7 +60,7 @@ func (r *run) explain(ctx context.Context, cause error) *Failure {
 		f.Checks = rep.next.History.String()
 	}
 	if errors.Is(cause, ErrGate) {
-		f.Now = append(f.Now, r.router.ClosedPort(ctx, f.Instance, r.want.App.Health.Port())...)
+		f.Now = append(f.Now, r.router.ClosedPortHints(ctx, f.Instance, r.want.App.Health.Port())...)
 	}
 	if errors.Is(cause, ErrGate) && rep.next.Seen != nil {
 		ctx, stop := context.WithTimeout(ctx, retry.ShortCheckTimeout)

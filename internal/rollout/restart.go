@@ -255,7 +255,7 @@ func (r *run) stopForRestart(ctx context.Context, rep *replica) error {
 // returnToService undoes stopForRestart for the endpoint, the published ports and the dependent Apps. It does nothing more if the instance is not
 // running.
 func (r *run) returnToService(ctx context.Context, rep *replica) error {
-	r.router.Reset(rep.Instance) // dependent Apps may use the instance again
+	r.router.ResetOverrides(rep.Instance) // dependent Apps may use the instance again
 	current, err := r.reader().Instance(ctx, r.appName, rep.Instance)
 	if err != nil || current == nil || !current.Running() {
 		return err

@@ -129,7 +129,7 @@ func (r *run) startExisting(ctx context.Context, target *health.Monitored, i *in
 			return nil, time.Time{}, fmt.Errorf("could not unfreeze %s: %w", i.Name, err)
 		}
 	} else {
-		r.router.TryRefresh(ctx, i) // write the current addresses of its upstreams, the Apps that it depends on, to its files
+		r.router.TryRefreshUpstreams(ctx, i) // write the current addresses of its upstreams, the Apps that it depends on, to its files
 		if err := r.instances.Start(ctx, i.Name); err != nil {
 			return nil, time.Time{}, fmt.Errorf("could not start %s: %w", i.Name, err)
 		}
@@ -151,8 +151,8 @@ func (r *run) startExisting(ctx context.Context, target *health.Monitored, i *in
 	}
 
 	r.healthGate().RecordPass(target)
-	r.router.Reset(i.Name)                // undoes Hide
-	r.router.TryRefresh(ctx, target.Seen) // the replicas of its upstreams may have changed during the start
-	target.Seen.Mounts = i.Mounts         // keep these, because only a read of the whole App shows which volumes are local to a node
+	r.router.ResetOverrides(i.Name)                // undoes Hide
+	r.router.TryRefreshUpstreams(ctx, target.Seen) // the replicas of its upstreams may have changed during the start
+	target.Seen.Mounts = i.Mounts                  // keep these, because only a read of the whole App shows which volumes are local to a node
 	return target.Seen, passed.Since, nil
 }

@@ -81,7 +81,7 @@ func (r *run) goesBack(ctx context.Context, cause error) (back, inPlace bool) {
 // keepFailed demotes it to a candidate. The run that later deletes the candidate then also restores the data.
 func (r *run) keepFailed(ctx context.Context, failure *Failure) error {
 	for _, rep := range r.replicas {
-		if rep.found.Name == "" || r.router.Served(rep.next.Name) || rep.stage < promoted {
+		if rep.found.Name == "" || r.router.MayHaveServed(rep.next.Name) || rep.stage < promoted {
 			continue
 		}
 		if err := r.instances.Demote(ctx, rep.next.Seen, r.site.Boot.Restarts); err != nil {
@@ -155,7 +155,7 @@ func (b *rollback) begin(ctx context.Context) {
 			b.undos = append(b.undos, u)
 		}
 		if rep.Current != nil && !rep.requested.stop {
-			r.router.Reset(rep.Current.Name) // the old instance still serves, so other Apps can use it
+			r.router.ResetOverrides(rep.Current.Name) // the old instance still serves, so other Apps can use it
 		}
 	}
 	if r.createsApp() {
@@ -177,7 +177,7 @@ func (r *run) keepsDataOf(rep *replica) bool {
 	}
 	failed := restore.FailedRun{
 		HasRun: hasEarlierData && rep.mayHaveRun(), UserDiscards: r.want.Rollout.DiscardsFailedData,
-		Inherited: rep.Current == nil, Served: r.router.Served(rep.next.Name),
+		Inherited: rep.Current == nil, Served: r.router.MayHaveServed(rep.next.Name),
 	}
 	return restore.DecideFailedData(failed) == restore.SaveFailedData
 }
@@ -244,7 +244,7 @@ func (b *rollback) end(ctx context.Context) {
 	for _, u := range b.undos {
 		if u.old != nil {
 			u.rep.Current = u.old
-			b.router.Reset(u.old.Name)
+			b.router.ResetOverrides(u.old.Name)
 		}
 		if u.new != nil {
 			u.rep.next.Name = u.new.Name

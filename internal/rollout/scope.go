@@ -60,7 +60,7 @@ func (s *scope) logContext(ctx context.Context) context.Context { return WithLog
 // failed. If the apply has already repaired the endpoint, the error says so.
 func (s *scope) unchangedFailure(kind error, doing string, cause error) *Failure {
 	f := unchanged(kind, s.appName, doing, cause)
-	if s.router.Switched() {
+	if s.router.HasSwitched() {
 		f.Now = []string{"The endpoint was switched to a running instance. Nothing else was changed."}
 	}
 	return f

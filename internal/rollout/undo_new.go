@@ -26,10 +26,10 @@ import (
 func (u *undo) demote(ctx context.Context) error {
 	if u.new.Promoted() {
 		stopsBeforeOldStarts := slices.Contains(u.todo, plan.ReleaseNew)
-		if err := u.router.Retract(ctx, u.new, stopsBeforeOldStarts); err != nil { // take its published ports away
+		if err := u.router.RevokePorts(ctx, u.new, stopsBeforeOldStarts); err != nil { // take its published ports away
 			return err
 		}
-		u.router.Keep(u.new)
+		u.router.KeepAnnounced(u.new)
 		if err := u.instances.Demote(ctx, u.new, u.run.site.Boot.Restarts); err != nil {
 			return err
 		}
@@ -188,7 +188,7 @@ func (u *undo) restoreFoundData(ctx context.Context) error {
 		return u.pointStore().RestoreFoundData(ctx, &u.foundDataPoint, u.new, nil)
 	}
 
-	failed := restore.FailedRun{Inherited: true, Served: u.router.Served(u.newOrStub().Name)}
+	failed := restore.FailedRun{Inherited: true, Served: u.router.MayHaveServed(u.newOrStub().Name)}
 	switch {
 	case restore.DecideFailedData(failed) != restore.LeaveFailedData:
 		return u.pointStore().RestoreFoundData(ctx, &u.foundDataPoint, u.new, u.volumeSet)

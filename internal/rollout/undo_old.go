@@ -42,7 +42,7 @@ func (u *undo) startAndAwaitOld(ctx context.Context) (time.Time, error) {
 
 // announceOld gives dependent Apps the addresses of both instances, because either can be the leader during the switchover.
 func (u *undo) announceOld(ctx context.Context) error {
-	u.router.Keep(u.new)
+	u.router.KeepAnnounced(u.new)
 	return u.router.Add(ctx, u.old)
 }
 
@@ -93,7 +93,7 @@ func (u *undo) resumeOld(ctx context.Context) error {
 
 // routeToOld switches the endpoint to the restarted old instance, whose address may have changed.
 func (u *undo) routeToOld(ctx context.Context) error {
-	u.router.Reset(u.old.Name, u.rep.Instance) // from now on, dependent Apps use either instance only if it is active
+	u.router.ResetOverrides(u.old.Name, u.rep.Instance) // from now on, dependent Apps use either instance only if it is active
 	if !u.old.Running() {
 		return nil
 	}

@@ -161,7 +161,7 @@ func (r *run) planAgain(ctx context.Context) (*run, error) {
 	if err != nil {
 		return r, err
 	}
-	r.router.Observed(next.seen)
+	r.router.SetObservedApp(next.seen)
 	next.members = next.newMembers()
 	next.addReplicas(nodes)
 	r.group.runs[0] = &next

@@ -95,7 +95,7 @@ func (m *Cluster) Recover(ctx context.Context) {
 func (m *Cluster) startMember(ctx context.Context, t plan.Task, i *inventory.Instance) error {
 	m.Log(ctx, "start "+i.Name, app.StepLogFields())
 	if i == t.Current && len(m.Want.App.Upstreams) > 0 {
-		m.Router.TryRefresh(ctx, i) // the instance may read the addresses of its upstreams only when it starts
+		m.Router.TryRefreshUpstreams(ctx, i) // the instance may read the addresses of its upstreams only when it starts
 	}
 	if err := m.Instances.Start(ctx, i.Name); err != nil {
 		return err

@@ -68,13 +68,13 @@ func (r *Router) WarnOfClosedTargets(ctx context.Context, instance string) {
 		if port == r.route.App.Health.Port() || slices.Contains(r.route.typePorts(), port) {
 			return
 		}
-		for _, hint := range r.ClosedPort(ctx, instance, port) {
+		for _, hint := range r.ClosedPortHints(ctx, instance, port) {
 			r.warn(title, "%s %s the port that the software listens on.", hint, advice)
 		}
 	}
 
 	for _, port := range r.route.targetPorts() {
-		if r.Switched() {
+		if r.HasSwitched() {
 			warnIfClosed(port, "Endpoint port is closed", "Set target in endpoint.ports to")
 		}
 	}
@@ -85,9 +85,9 @@ func (r *Router) WarnOfClosedTargets(ctx context.Context, instance string) {
 	}
 }
 
-// ClosedPort returns a message for the user if the instance listens on other TCP ports, but not on port. Otherwise, or if the open ports can't be
+// ClosedPortHints returns a message for the user if the instance listens on other TCP ports, but not on port. Otherwise, or if the open ports can't be
 // read, it returns nil.
-func (r *Router) ClosedPort(ctx context.Context, instance string, port int) []string {
+func (r *Router) ClosedPortHints(ctx context.Context, instance string, port int) []string {
 	if port == 0 {
 		return nil
 	}

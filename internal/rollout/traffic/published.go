@@ -27,12 +27,12 @@ func (p published) commit(ctx context.Context) error { return p.Open(ctx) }
 // delete does nothing, because the devices that publish the ports are deleted together with their instances.
 func (published) delete(context.Context) error { return nil }
 
-// TryPorts returns an error if a port that is new to the App is already in use on the host. It doesn't affect clients.
-func (r *Router) TryPorts(ctx context.Context) error { return r.route.Ports.ProbePorts(ctx) }
+// ProbePorts returns an error if a port that is new to the App is already in use on the host. It doesn't affect clients.
+func (r *Router) ProbePorts(ctx context.Context) error { return r.route.Ports.ProbePorts(ctx) }
 
-// TryPortsIn is like TryPorts, for an App without a running container. It tests the ports of the planned instance from the temporary container
+// ProbePortsIn is like ProbePorts, for an App without a running container. It tests the ports of the planned instance from the temporary container
 // named helper.
-func (r *Router) TryPortsIn(ctx context.Context, helper string, planned publish.Backend, project inventory.Project) error {
+func (r *Router) ProbePortsIn(ctx context.Context, helper string, planned publish.Backend, project inventory.Project) error {
 	return r.route.Ports.ProbePortsIn(ctx, helper, planned, project)
 }
 
@@ -73,24 +73,26 @@ func (r *Router) ReopenPortsOf(ctx context.Context, i *inventory.Instance) error
 	return r.route.Ports.Reopen(detached, i)
 }
 
-// KeepPorts is like ClosePorts, but leaves the NAT devices in place, so that PassOnPorts can give them to the instance's successor.
-func (r *Router) KeepPorts(ctx context.Context) error { return r.route.Ports.CloseAllButNAT(ctx) }
+// ClosePortsExceptNAT is like ClosePorts, but leaves the NAT devices in place, so that NATForSuccessor can give them to the instance's successor.
+func (r *Router) ClosePortsExceptNAT(ctx context.Context) error {
+	return r.route.Ports.CloseAllButNAT(ctx)
+}
 
-// PassOnPorts returns the NAT devices of from. A successor that starts with them gets clients as soon as it listens.
-func (r *Router) PassOnPorts(from *inventory.Instance, successor string) map[string]map[string]string {
+// NATForSuccessor returns the NAT devices of from. A successor that starts with them gets clients as soon as it listens.
+func (r *Router) NATForSuccessor(from *inventory.Instance, successor string) map[string]map[string]string {
 	return r.route.Ports.NATForSuccessor(from, successor)
 }
 
-// Vacate takes the published ports from an instance that is about to stop. It moves them to another instance of the node, or else closes them.
-func (r *Router) Vacate(ctx context.Context, i *inventory.Instance) error {
+// ReleaseOrClosePorts takes the published ports from an instance that is about to stop. It moves them to another instance of the node, or else closes them.
+func (r *Router) ReleaseOrClosePorts(ctx context.Context, i *inventory.Instance) error {
 	return r.route.Ports.ReleaseOrClose(ctx, i)
 }
 
-// Retract takes the published ports from an instance that is being rolled back. If no other instance of its node can take them, they are closed only
+// RevokePorts takes the published ports from an instance that is being rolled back. If no other instance of its node can take them, they are closed only
 // if stopsFirst is set, which means that the instance stops before the old instance is started again.
 //
 // Retract returns only temporary errors. Other errors become a warning, because the rollback must continue.
-func (r *Router) Retract(ctx context.Context, i *inventory.Instance, stopsFirst bool) error {
+func (r *Router) RevokePorts(ctx context.Context, i *inventory.Instance, stopsFirst bool) error {
 	err := r.route.Ports.RevokeForRollback(ctx, i, stopsFirst)
 	if err == nil || retry.Temporary(err) {
 		return err

@@ -22,16 +22,16 @@ type Incus interface {
 
 // Route describes how clients reach an App. For an App that is being destroyed, only Before and Ports are set.
 type Route struct {
-	Before       inventory.App // the App when the apply began
-	App          renderer.App
-	Type         renderer.Renderer
-	Endpoint     *app.Endpoint // the configured network forward or load balancer; nil for none
-	Previous     *app.Endpoint // the endpoint in the previous configuration; nil for none
-	Network      string
-	Attached     *incus.Network     // the details of Network; nil if it doesn't exist
-	Ports        *publish.Publisher // manages the published ports of the host
-	Names        Names              // the DNS server with the App's name; nil for none
-	DrainTimeout time.Duration
+	Before         inventory.App // the App when the apply began
+	App            renderer.App
+	Type           renderer.Renderer
+	Endpoint       *app.Endpoint // the configured network forward or load balancer; nil for none
+	Previous       *app.Endpoint // the endpoint in the previous configuration; nil for none
+	Network        string
+	NetworkDetails *incus.Network     // the details of Network; nil if it doesn't exist
+	Ports          *publish.Publisher // manages the published ports of the host
+	Names          Names              // the DNS server with the App's name; nil for none
+	DrainTimeout   time.Duration
 	// Outdated reports whether an instance has the previous configuration and is being replaced.
 	Outdated func(*inventory.Instance) bool
 }
@@ -68,7 +68,7 @@ type Router struct {
 // NewRouter returns the Router for one apply or destroy.
 func NewRouter(server Incus, u *Upstreams, route Route, warn func(title, format string, args ...any)) *Router {
 	endpoint := &Endpoint{
-		Incus: server, Reader: u.Reader, Attached: route.Attached, listeners: listeners{u, server, u.Reader.Owner(route.Before.Name), warn},
+		Incus: server, Reader: u.Reader, Attached: route.NetworkDetails, listeners: listeners{u, server, u.Reader.Owner(route.Before.Name), warn},
 		Want: route.Endpoint, Previous: route.Previous, Network: route.Network, Before: route.Before, Outdated: route.Outdated,
 		mu: make(turn, 1), // a mutex made from a channel
 	}
@@ -88,8 +88,8 @@ func NewRouter(server Incus, u *Upstreams, route Route, warn func(title, format 
 // Close removes all overrides of this Router, so that dependent Apps use the active instances again.
 func (r *Router) Close() { r.dependents.Close() }
 
-// Observed updates the endpoint's view of the App after the App was read from the server again.
-func (r *Router) Observed(a inventory.App) { r.endpoint.Before = a }
+// SetObservedApp updates the endpoint's view of the App after the App was read from the server again.
+func (r *Router) SetObservedApp(a inventory.App) { r.endpoint.Before = a }
 
 func (r *Router) eachAddress(do func(address) error) error {
 	for _, a := range r.addresses {
@@ -141,14 +141,14 @@ func (r *Router) Rejoin(ctx context.Context, i *inventory.Instance) error {
 // Announce updates dependent Apps with the instances that serve now. A failure is only a warning.
 func (r *Router) Announce(ctx context.Context) { r.dependents.AnnounceAll(ctx) }
 
-// Keep lets dependent Apps go on using an instance that is about to be demoted.
-func (r *Router) Keep(i *inventory.Instance) { r.dependents.Include(i) }
+// KeepAnnounced lets dependent Apps go on using an instance that is about to be demoted.
+func (r *Router) KeepAnnounced(i *inventory.Instance) { r.dependents.Include(i) }
 
 // Hide keeps dependent Apps from using an active instance that is not healthy yet.
 func (r *Router) Hide(i *inventory.Instance) { r.dependents.Exclude(i) }
 
-// Reset undoes Add, Withdraw, Keep and Hide: from the next announcement on, dependent Apps use the instances only if they are active.
-func (r *Router) Reset(instances ...string) { r.dependents.ByTags(instances...) }
+// ResetOverrides undoes Add, Withdraw, Keep and Hide: from the next announcement on, dependent Apps use the instances only if they are active.
+func (r *Router) ResetOverrides(instances ...string) { r.dependents.ByTags(instances...) }
 
 // Repair points the endpoint at running instances of the App if its targets are gone or stopped. a is the App's current state.
 func (r *Router) Repair(ctx context.Context, a inventory.App) error {
@@ -168,21 +168,21 @@ func (r *Router) Delete(ctx context.Context) error {
 	return r.eachAddress(func(a address) error { return a.delete(ctx) })
 }
 
-// Abandon tells dependent Apps that the App is being destroyed. A failure is only a warning.
-func (r *Router) Abandon(ctx context.Context) {
+// AnnounceDestroy tells dependent Apps that the App is being destroyed. A failure is only a warning.
+func (r *Router) AnnounceDestroy(ctx context.Context) {
 	r.dependents.Withdraw(ctx, r.route.Before.Project, r.route.Before.Instances())
 }
 
-// Pause tells dependent Apps that the App is being stopped. A failure is only a warning.
-func (r *Router) Pause(ctx context.Context) {
+// AnnounceStop tells dependent Apps that the App is being stopped. A failure is only a warning.
+func (r *Router) AnnounceStop(ctx context.Context) {
 	r.dependents.Pause(ctx, r.route.Before.Project, r.route.Before.Instances())
 }
 
-// Switched reports whether this apply has switched an endpoint.
-func (r *Router) Switched() bool { return r.endpoint.wasSwitched() }
+// HasSwitched reports whether this apply has switched an endpoint.
+func (r *Router) HasSwitched() bool { return r.endpoint.wasSwitched() }
 
-// Served reports whether this apply may have pointed the endpoint or published ports at an instance.
-func (r *Router) Served(instance string) bool {
+// MayHaveServed reports whether this apply may have pointed the endpoint or published ports at an instance.
+func (r *Router) MayHaveServed(instance string) bool {
 	return r.endpoint.hasServed(instance) || r.route.Ports.MayHaveServed(instance)
 }
 
@@ -191,9 +191,9 @@ func (r *Router) RoutesTo(ctx context.Context, i *inventory.Instance) (bool, err
 	return r.endpointImpl.leadsTo(ctx, i)
 }
 
-// Refresh reconfigures one of the App's own instances if the replicas of its upstreams have changed. It does nothing for an instance whose files
+// RefreshUpstreams reconfigures one of the App's own instances if the replicas of its upstreams have changed. It does nothing for an instance whose files
 // don't contain upstream addresses.
-func (r *Router) Refresh(ctx context.Context, i *inventory.Instance) error {
+func (r *Router) RefreshUpstreams(ctx context.Context, i *inventory.Instance) error {
 	if i == nil || i.Config[app.KeyBinding] == "" { // this tag holds the settings from which such files are generated
 		return nil
 	}
@@ -204,9 +204,9 @@ func (r *Router) Refresh(ctx context.Context, i *inventory.Instance) error {
 	return nil
 }
 
-// TryRefresh is like Refresh, but reports a failure as a warning. Use it if the instance must return to service regardless.
-func (r *Router) TryRefresh(ctx context.Context, i *inventory.Instance) {
-	if err := r.Refresh(ctx, i); err != nil {
+// TryRefreshUpstreams is like Refresh, but reports a failure as a warning. Use it if the instance must return to service regardless.
+func (r *Router) TryRefreshUpstreams(ctx context.Context, i *inventory.Instance) {
+	if err := r.RefreshUpstreams(ctx, i); err != nil {
 		r.warn(NotAnnounced, "instance %s started with its previous upstream addresses: could not %s. Apply again to retry.", i.Name, err)
 	}
 }
