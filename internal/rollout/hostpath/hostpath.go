@@ -83,14 +83,14 @@ func (c Container) mountTree(name string, found toolbox.Path) error {
 	configured := c.Devices[name]
 	privileged, readOnly := app.IsTrue(c.Config["security.privileged"]), app.IsTrue(configured["readonly"])
 	// shiftValue returns "true" if the file system supports mapped owners (f.Maps), and otherwise "", which removes the key from the device.
-	shiftValue := func(f toolbox.FileSystem) string { return map[bool]string{true: "true"}[f.Maps] }
+	shiftValue := func(f toolbox.FileSystem) string { return map[bool]string{true: "true"}[f.CanIDMap] }
 
 	changes := map[string]string{"shift": shiftValue(found.FileSystems[0])}
 	if readOnly && configured["propagation"] == "" {
 		changes["propagation"] = "private" // otherwise a file system that the server mounts later would be writable
 	}
-	canMapAll := !slices.ContainsFunc(found.FileSystems, func(f toolbox.FileSystem) bool { return !f.Maps })
-	if found.Folder && !readOnly && (privileged || canMapAll) {
+	canMapAll := !slices.ContainsFunc(found.FileSystems, func(f toolbox.FileSystem) bool { return !f.CanIDMap })
+	if found.IsFolder && !readOnly && (privileged || canMapAll) {
 		changes["recursive"], found.FileSystems = "true", nil // one mount covers all file systems, so the loop below has nothing to do
 	}
 	c.Devices[name] = app.AdaptDevice(configured, changes)
@@ -111,7 +111,7 @@ func (c Container) mountTree(name string, found toolbox.Path) error {
 		// f.Denied is launcher.Unreadable or launcher.Unwritable if the container lacks that access without mapped owners.
 		lacksNeededAccess := f.Denied == launcher.Unreadable || (f.Denied != "" && !readOnly)
 		switch {
-		case f.Maps || privileged || c.Config["raw.idmap"] != "": // the container sees the real owners, or the user maps them
+		case f.CanIDMap || privileged || c.Config["raw.idmap"] != "": // the container sees the real owners, or the user maps them
 		case n == 0 && lacksNeededAccess:
 			return fmt.Errorf("it would be %s, because %s. %s", f.Denied, why, c.ownersAdvice())
 		case configured[app.KeyShared] == "": // no warning for shared storage, where the service itself has created the files

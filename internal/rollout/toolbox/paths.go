@@ -22,7 +22,7 @@ const MaxFileSystems = 200
 
 // Path describes a folder or a file on the host.
 type Path struct {
-	Folder bool
+	IsFolder bool
 	// FileSystems lists the file system that contains the path, followed by those mounted below the path. Parents come before their children.
 	FileSystems []FileSystem
 }
@@ -30,8 +30,8 @@ type Path struct {
 // FileSystem is a file system at or below a Path.
 type FileSystem struct {
 	mount.Point
-	Maps   bool   // the file system supports ID-mapped mounts
-	Denied string // set only if Maps is false: launcher.Unreadable, launcher.Unwritable, or empty for full access
+	CanIDMap bool   // the file system supports ID-mapped mounts
+	Denied   string // set only if Maps is false: launcher.Unreadable, launcher.Unwritable, or empty for full access
 }
 
 // IsEmpty reports whether a host path is a folder that contains no files, including in its subfolders.
@@ -43,7 +43,7 @@ func (t *Toolbox) IsEmpty(ctx context.Context, source string) (bool, error) {
 
 	for _, f := range found.FileSystems {
 		device := map[string]string{"source": path.Join(source, f.Path), "readonly": "true"}
-		if f.Maps {
+		if f.CanIDMap {
 			device["shift"] = "true" // otherwise the toolbox couldn't read a private folder
 		}
 		mountPath, err := t.Mount(ctx, device)
@@ -62,7 +62,7 @@ func (t *Toolbox) IsEmpty(ctx context.Context, source string) (bool, error) {
 func (t *Toolbox) Inspect(ctx context.Context, source string) (Path, error) {
 	// Incus allows a recursive mount only for a folder, so its error identifies a file.
 	mountPath, err := t.Mount(ctx, map[string]string{"source": source, "recursive": "true"})
-	found := Path{Folder: err == nil}
+	found := Path{IsFolder: err == nil}
 	if errorContains(err, "recursive option is only supported") {
 		mountPath, err = t.Mount(ctx, map[string]string{"source": source})
 	}
@@ -78,8 +78,8 @@ func (t *Toolbox) Inspect(ctx context.Context, source string) (Path, error) {
 	}
 	for _, p := range points {
 		f := FileSystem{Point: p}
-		f.Maps, err = t.canIDMap(ctx, p.Kind, path.Join(source, p.Path))
-		if err == nil && !f.Maps {
+		f.CanIDMap, err = t.canIDMap(ctx, p.Kind, path.Join(source, p.Path))
+		if err == nil && !f.CanIDMap {
 			f.Denied, err = t.Run(ctx, launcher.Access, path.Join(mountPath, p.Path), noStreams)
 		}
 		if err != nil {

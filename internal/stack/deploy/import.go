@@ -273,16 +273,16 @@ func (i Import) mountSource(ctx context.Context, tools *toolbox.Toolbox) error {
 	if err != nil {
 		return err
 	}
-	if !found.Folder && i.Top != "" {
+	if !found.IsFolder && i.Top != "" {
 		return errors.New("it is not a folder. Name the other folders one by one in adopt_folders, or mount it with :ro")
 	}
-	if !found.Folder {
+	if !found.IsFolder {
 		return errors.New("it is not a folder. The name of a tar file must end with .tar, .tar.gz or .tgz")
 	}
 
 	for _, f := range found.FileSystems {
 		source := path.Join(i.From, f.Path)
-		if !f.Maps { // the file system has no ID-mapped mounts, which "shift" needs
+		if !f.CanIDMap { // the file system has no ID-mapped mounts, which "shift" needs
 			return fmt.Errorf("the owners in %s can't be read, because Incus can't map its file system (%s) here. "+
 				"Run `tar -C %s --xattrs -cf data.tar .` as root, and import that file", source, f.Kind, shellquote.Join(i.From))
 		}
