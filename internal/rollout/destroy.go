@@ -142,7 +142,7 @@ func (d *destruction) run(ctx context.Context) error {
 	if err := d.router.Delete(ctx); err != nil {
 		return err
 	}
-	if err := upgrade.Abandon(ctx, d.volumes, d.app); err != nil {
+	if err := upgrade.PrepareDestroy(ctx, d.volumes, d.app); err != nil {
 		return err
 	}
 	if err := d.undoLeftovers(ctx); err != nil {

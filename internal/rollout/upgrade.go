@@ -87,7 +87,7 @@ func undoUpgrade(b *rollback, ctx context.Context) error {
 		rep.requested.creation = nil
 		rep.stage = untouched
 		rep.Current = rep.planned.Current
-		return u.Back(ctx)
+		return u.RollBack(ctx)
 	})
 	now := "The old version still runs with all its data. There was no downtime."
 	switch {
@@ -114,7 +114,7 @@ func (r *run) upgrades() *upgrade.App {
 		now, _, err := r.startOldVersion(ctx, i)
 		return now, err
 	}
-	return &upgrade.App{Cluster: r.members, Upgrader: upgrader, Incus: r.Incus, Site: r.site, Points: r.pointStore(), Restart: restart}
+	return &upgrade.App{Cluster: r.members, Upgrader: upgrader, Incus: r.Incus, Site: r.site, RestorePoints: r.pointStore(), Restart: restart}
 }
 
 // resolveUpgrade finishes or rolls back an unfinished major upgrade. That changes the App, so the rollout continues with a new plan.

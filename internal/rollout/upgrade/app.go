@@ -27,10 +27,10 @@ type Incus interface {
 type App struct {
 	// Cluster manages the App's replicas. It provides the desired state (Want), the observed state (Seen), the plan and most clients.
 	*members.Cluster
-	Upgrader renderer.Upgrader
-	Incus    Incus
-	Site     site.Site
-	Points   *restore.Store // the App's restore points
+	Upgrader      renderer.Upgrader
+	Incus         Incus
+	Site          site.Site
+	RestorePoints *restore.Store // the App's restore points
 	// Restart starts an instance of the old version, and waits until the App type finds it healthy.
 	Restart func(context.Context, *inventory.Instance) (*inventory.Instance, error)
 }

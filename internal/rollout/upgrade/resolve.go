@@ -12,7 +12,7 @@ import (
 )
 
 // This file ends a major upgrade, which may have been begun by an earlier apply that was interrupted. Resolve deletes the old instances or rolls
-// back, Finish runs the final steps on the new version, and Abandon prepares the App for being destroyed instead.
+// back, Finish runs the final steps on the new version, and PrepareDestroy prepares the App for being destroyed instead.
 //
 // Seen.Upgraded returns the new writer if it is promoted, and otherwise nil. Clients may have written to a promoted writer, so there is no rollback
 // from then on.
@@ -96,10 +96,10 @@ func (a *App) Finish(ctx context.Context, check func(ctx context.Context, key, i
 	return a.Instances.Tag(ctx, name, a.Plan.Rendered[key].Spec.InPlace.Description, map[string]string{app.KeyUpgrade: ""})
 }
 
-// Abandon is called before an App with an unfinished upgrade is destroyed. Volumes can outlive the App, so it marks those of one version as
+// PrepareDestroy is called before an App with an unfinished upgrade is destroyed. Volumes can outlive the App, so it marks those of one version as
 // discarded or replaced, to keep a new App from mixing the data of two major versions. The old version's data stays current unless the new writer
 // was promoted.
-func Abandon(ctx context.Context, volumes *volume.Store, seen inventory.App) error {
+func PrepareDestroy(ctx context.Context, volumes *volume.Store, seen inventory.App) error {
 	promotedWriter := seen.Upgraded()
 	for _, i := range seen.WithRole(app.OldStandby, app.OldWriter) {
 		var err error

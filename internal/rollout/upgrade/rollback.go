@@ -15,8 +15,8 @@ import (
 // This file rolls back a major upgrade. The upgrade has only changed copies (clones) of the volumes, so the rollback deletes the new instances and
 // the clones, and starts the old instances again. It finds the instances by their role tags, so it also works in a later apply.
 
-// Back rolls back an upgrade that has failed before clients could connect to the new version. It can be called again after an error.
-func (u *Upgrade) Back(ctx context.Context) error {
+// RollBack rolls back an upgrade that has failed before clients could connect to the new version. It can be called again after an error.
+func (u *Upgrade) RollBack(ctx context.Context) error {
 	a := u.app
 	// The request that creates the helper may still be in progress. Wait for it, so that the helper is found and deleted.
 	if err := a.Instances.Await(ctx, u.helperName, u.helperCreation); err != nil {

@@ -106,7 +106,7 @@ func (u *Upgrade) prepare(ctx context.Context) error {
 	// Delete the snapshots of earlier updates. A destroy restores a suspended instance's volumes from such snapshots, so destroying the App
 	// after an interrupted upgrade would bring back stale data.
 	for _, t := range a.Plan.Tasks {
-		if err := a.Points.DeleteBefore(ctx, t.Current, nil); err != nil {
+		if err := a.RestorePoints.DeleteBefore(ctx, t.Current, nil); err != nil {
 			return err
 		}
 	}
