@@ -28,7 +28,7 @@ func (e *Engine) arrangeBoot(ctx context.Context, before inventory.App, warn fun
 		e.revokeAccess(ctx, before, formerUpstreams, warn)
 	}
 
-	err := retry.WhileTemporary(ctx, e.Clock, func() error { return boot.Arrange(ctx, e.Incus, before.Name, formerUpstreams) })
+	err := retry.WhileTemporary(ctx, e.Clock, func() error { return boot.UpdateOrder(ctx, e.Incus, before.Name, formerUpstreams) })
 	if err != nil {
 		warn("Start order not updated", "%s. When the server boots, Apps may start before their upstreams. "+
 			"The next apply that changes the App retries this.", err)

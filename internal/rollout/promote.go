@@ -57,7 +57,7 @@ func (r *run) promote(ctx context.Context, rep *replica) error {
 	if rep.want.Spec.Container.Options.RestartOnFailure && r.checker.IsRestartable(ctx, &rep.next) {
 		tags[app.KeyRestartable], tags[renderer.RestartKey] = "true", "true"
 	}
-	rep.pausesRestarts = r.site.Boot.Restarts && tags[renderer.RestartKey] != "false" && rep.mayReturn()
+	rep.pausesRestarts = r.site.Boot.CanAutorestart && tags[renderer.RestartKey] != "false" && rep.mayReturn()
 	if rep.pausesRestarts {
 		maps.Copy(tags, inventory.PauseRestarts(tags)) // a restart would let a failing version serve again
 	}

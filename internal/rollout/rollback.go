@@ -84,7 +84,7 @@ func (r *run) keepFailed(ctx context.Context, failure *Failure) error {
 		if rep.found.Name == "" || r.router.MayHaveServed(rep.next.Name) || rep.stage < promoted {
 			continue
 		}
-		if err := r.instances.Demote(ctx, rep.next.Seen, r.site.Boot.Restarts); err != nil {
+		if err := r.instances.Demote(ctx, rep.next.Seen, r.site.Boot.CanAutorestart); err != nil {
 			failure.Now = append(failure.Now, fmt.Sprintf("The volumes of %[1]s already contained data. Deleting the instance will not undo its changes "+
 				"to this data, because the provider could not demote %[1]s: %[2]s.", rep.next.Name, err))
 		}

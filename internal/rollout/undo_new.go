@@ -30,7 +30,7 @@ func (u *undo) demote(ctx context.Context) error {
 			return err
 		}
 		u.router.KeepAnnounced(u.new)
-		if err := u.instances.Demote(ctx, u.new, u.run.site.Boot.Restarts); err != nil {
+		if err := u.instances.Demote(ctx, u.new, u.run.site.Boot.CanAutorestart); err != nil {
 			return err
 		}
 	}

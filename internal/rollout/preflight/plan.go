@@ -117,12 +117,12 @@ func (c PlannedChange) bootProblems() []inventory.Problem {
 		return nil
 	}
 	var all []inventory.Problem
-	if !c.Site.Boot.Restarts && c.Want.App.Lifecycle.Restart != nil {
+	if !c.Site.Boot.CanAutorestart && c.Want.App.Lifecycle.Restart != nil {
 		all = append(all, inventory.Problem{Err: fmt.Errorf("%w: Incus %s never restarts instances. Remove the argument restart, "+
 			"or upgrade to Incus 6.0.2, or 6.5 or later.\n%s", inventory.ErrRefused, c.Site.Version, c.Site.Server.WhereToUpgrade())})
 	}
 
-	if !c.Site.Boot.ShutdownTimeout && c.Want.App.Lifecycle.StopTimeout != 0 {
+	if !c.Site.Boot.AllowsShutdownTimeout && c.Want.App.Lifecycle.StopTimeout != 0 {
 		all = append(all, inventory.Problem{WarningTitle: "Short stop timeout", Err: fmt.Errorf("project %s does not allow low-level settings, "+
 			"so stop_timeout has no effect on a container image: Incus kills it one second after asking it to stop. Other instances get their "+
 			"stop_timeout from the provider, but only 30s when the server shuts down. To change this, set %s = allow on the project",

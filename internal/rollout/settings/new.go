@@ -64,7 +64,7 @@ func (c Candidate) Post() incus.InstancesPost {
 	maps.Copy(config, traffic.UpstreamTags(spec.InPlace.Binding, c.Upstreams))
 	config = inventory.Patched(config, c.Tags)
 
-	if c.Boot.Restarts { // the server supports automatic restarts
+	if c.Boot.CanAutorestart { // the server supports automatic restarts
 		// Override the user and the profiles until the promotion, because an automatic restart would run a failing version again.
 		config[renderer.RestartKey] = "false"
 	}
@@ -102,7 +102,7 @@ func Promotion(spec renderer.Spec, defaults boot.Defaults, startup time.Duration
 	config := map[string]string{
 		app.KeyPhase: string(app.Active), inventory.BootKey: spec.Config[inventory.BootKey], app.KeyStartup: strconv.Itoa(int(startup.Seconds())),
 	}
-	if defaults.Restarts { // undo the "false" that Post has set
+	if defaults.CanAutorestart { // undo the "false" that Post has set
 		config[renderer.RestartKey] = defaults.Restart(spec)
 	}
 	return config

@@ -72,7 +72,7 @@ type rollback struct {
 func (r *rollback) deleteUpgraded(ctx context.Context) error {
 	for _, i := range r.seen.WithRole(app.Helper, app.NewWriter) {
 		if i.Promoted() {
-			serverSupportsAutorestart := r.Site.Boot.Restarts
+			serverSupportsAutorestart := r.Site.Boot.CanAutorestart
 			if err := r.Instances.Demote(ctx, i, serverSupportsAutorestart); err != nil {
 				return err
 			}

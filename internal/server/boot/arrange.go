@@ -12,19 +12,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Incus is the part of Incus's API that Arrange needs.
+// Incus is the part of Incus's API that UpdateOrder needs.
 type Incus interface {
 	inventory.Lister
 	GetInstance(ctx context.Context, name string) (*incus.Instance, string, error)
 	PatchInstance(ctx context.Context, name string, patch incus.InstancePatch, etag string) error
 }
 
-// Arrange updates the boot order of the named App, and of all Apps that are connected to it through upstreams. The order of its
+// UpdateOrder updates the boot order of the named App, and of all Apps that are connected to it through upstreams. The order of its
 // previousUpstreams may change too. Arrange also updates the start delays of all upstreams in the project, because these delays share one budget.
 //
 // Arrange does not hold the locks of the other Apps. It therefore skips other Apps that are being changed or are stopped. Their own apply calls
 // Arrange when it finishes.
-func Arrange(ctx context.Context, server Incus, name string, previousUpstreams []string) error {
+func UpdateOrder(ctx context.Context, server Incus, name string, previousUpstreams []string) error {
 	project, err := inventory.ReadProject(ctx, server, inventory.NoStates)
 	if err != nil {
 		return err
@@ -35,7 +35,7 @@ func Arrange(ctx context.Context, server Incus, name string, previousUpstreams [
 	for _, other := range g.connectedApps(slices.Concat([]string{name}, previousUpstreams, g.appsNeedingDelay())) {
 		a, isOtherApp := g[other], other != name
 		for _, raw := range a.instances {
-			writtenKeys := inventory.OrderOf(raw.Config) // the boot.* keys from the last Arrange
+			writtenKeys := inventory.OrderOf(raw.Config) // the boot.* keys from the last UpdateOrder
 			if (isOtherApp && a.isInRollout) || maps.Equal(g.orderKeys(a, raw), writtenKeys) {
 				continue
 			}

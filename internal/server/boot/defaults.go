@@ -11,9 +11,9 @@ import (
 // Defaults chooses values for the boot.* keys that the user has not set. These values are not part of the hashes that a plan compares, so they never
 // cause a change.
 type Defaults struct {
-	Restarts        bool              // the server supports boot.autorestart: Incus 6.0.2 or later, except 6.1 to 6.4
-	ShutdownTimeout bool              // the project allows boot.host_shutdown_timeout
-	Profiles        map[string]string // the configuration that the App's profiles provide
+	CanAutorestart        bool              // the server supports boot.autorestart: Incus 6.0.2 or later, except 6.1 to 6.4
+	AllowsShutdownTimeout bool              // the project allows boot.host_shutdown_timeout
+	Profiles              map[string]string // the configuration that the App's profiles provide
 }
 
 // Restart returns the value of boot.autorestart (renderer.RestartKey) for an active instance. The user's value wins, and the default is "true".
@@ -27,7 +27,7 @@ func (d Defaults) Restart(spec renderer.Spec) string {
 			return value
 		}
 	}
-	if !d.Restarts || d.Profiles[renderer.RestartKey] != "" {
+	if !d.CanAutorestart || d.Profiles[renderer.RestartKey] != "" {
 		return ""
 	}
 	return "true"
@@ -43,11 +43,11 @@ func (d Defaults) Keys(spec renderer.Spec, previous map[string]string) map[strin
 		keys[inventory.ShutdownTimeoutKey] = ""
 	}
 	keys[app.KeyStopTimeout] = spec.InPlace.Config[app.KeyStopTimeout]
-	if timeout := keys[app.KeyStopTimeout]; timeout != "" && d.ShutdownTimeout {
+	if timeout := keys[app.KeyStopTimeout]; timeout != "" && d.AllowsShutdownTimeout {
 		keys[inventory.ShutdownTimeoutKey] = timeout
 	}
 
-	// Keep the boot order that Arrange derived, except for keys that the user or a profile now sets.
+	// Keep the boot order that UpdateOrder derived, except for keys that the user or a profile now sets.
 	order := inventory.OrderOf(previous)
 	for key := range order {
 		if _, set := spec.Config[key]; set || d.Profiles[key] != "" {

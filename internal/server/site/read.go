@@ -75,9 +75,9 @@ func Read(ctx context.Context, server Incus, want plan.Request, p plan.Plan, cur
 	if needsBootKeys {
 		// Record which boot.* config keys the provider may set. In a restricted project, the shutdown timeout counts as a low-level setting.
 		s.Boot = boot.Defaults{
-			Restarts:        s.Server.HasExtension("instance_auto_restart"),
-			ShutdownTimeout: setsStopTimeout && (!s.Rules.Restricted() || s.Rules.Config[project.LowLevelKey(a.VM)] == "allow"),
-			Profiles:        map[string]string{},
+			CanAutorestart:        s.Server.HasExtension("instance_auto_restart"),
+			AllowsShutdownTimeout: setsStopTimeout && (!s.Rules.Restricted() || s.Rules.Config[project.LowLevelKey(a.VM)] == "allow"),
+			Profiles:              map[string]string{},
 		}
 		for _, profile := range profiles { // later profiles override earlier ones
 			maps.Copy(s.Boot.Profiles, profile.Config)
