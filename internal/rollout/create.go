@@ -51,7 +51,7 @@ func (r *run) prepareMove(ctx context.Context, rep *replica) error {
 // prepareVolumes creates the volumes that the new instance needs.
 func (r *run) prepareVolumes(ctx context.Context, rep *replica) error {
 	rep.stage = attempted
-	if r.image.Container {
+	if r.image.IsOCI {
 		rep.volumes.Owner, rep.volumes.Open = r.containers.ConfiguredUser(rep.want.Spec), true
 		rep.volumes.UID, rep.volumes.GID = r.containers.User(rep.want.Spec)
 	}
@@ -103,9 +103,9 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 	post := r.post(rep)
 	post.Config = inventory.Patched(post.Config, r.monitoringTags(ctx, rep, post.Config, r.watchOf(ctx, rep, post.Config)))
 	rep.log = logs.In(post.Devices)
-	fills := r.image.Container && rep.volumes.Unused()
+	fills := r.image.IsOCI && rep.volumes.Unused()
 	// Create and start the instance in one request if nothing has to be done in between.
-	needsMore := len(files) > 0 || issues || r.image.Container
+	needsMore := len(files) > 0 || issues || r.image.IsOCI
 	post.Start = r.site.StartsOnCreate && !needsMore && rep.node != "" && r.plan.Strategy != plan.Recreate
 	node := ""
 	if r.site.Mode == fleet.Cluster {
@@ -172,7 +172,7 @@ var outsideImage = regexp.MustCompile(`^/?$|^/(dev|proc|sys)(/|$)`)
 func (r *run) disksOf(rep *replica) map[string]instance.Disk {
 	all, devices := map[string]instance.Disk{}, rep.want.Spec.Devices
 	for name, device := range devices {
-		if at := device["path"]; r.image.Container && device["type"] == "disk" && !outsideImage.MatchString(at) {
+		if at := device["path"]; r.image.IsOCI && device["type"] == "disk" && !outsideImage.MatchString(at) {
 			all[name] = instance.Disk{Path: path.Clean(at), Written: rep.next.App.WrittenPaths.OfDevice(devices, name)}
 		}
 	}
@@ -180,7 +180,7 @@ func (r *run) disksOf(rep *replica) map[string]instance.Disk {
 }
 
 func (r *run) pushFiles(ctx context.Context, rep *replica) error {
-	if r.image.Container {
+	if r.image.IsOCI {
 		if err := r.instances.FollowLinks(ctx, rep.next.Name, r.disksOf(rep)); err != nil {
 			return fmt.Errorf("could not look for links at the paths of its mounts: %w", err)
 		}

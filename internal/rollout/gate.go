@@ -100,7 +100,7 @@ func (r *run) startRetries(rep *replica) int {
 	startsWithoutData := old == nil && len(rep.point.Volumes)+len(rep.found.Volumes) == 0 // these would list the snapshots of existing data
 	oldNeededRetry := old != nil && old.Config[app.KeyRetried] != ""
 	switch {
-	case !r.image.Container, isCluster, hasRestartsOff:
+	case !r.image.IsOCI, isCluster, hasRestartsOff:
 		return 0
 	case r.want.Start.Tries > 0: // the data was taken from another instance, and the request sets the number of attempts
 		return r.want.Start.Tries - 1

@@ -28,7 +28,7 @@ func (e *Engine) images(architectures []string) image.Finder {
 func imageRequest(r *run) image.Need {
 	return image.Need{
 		App: r.want.App, Kind: r.kind, Plan: r.plan, Seen: r.seen,
-		Fingerprint: r.want.Expected.Fingerprint, Digest: r.want.Expected.Digest, Follows: r.want.FollowTag,
+		PinnedFingerprint: r.want.Expected.Fingerprint, PlannedDigest: r.want.Expected.Digest, FollowsTag: r.want.FollowTag,
 	}
 }
 
@@ -100,7 +100,7 @@ func getImage(ctx context.Context, r *run, beforePull func() error) error {
 	images.BeforePull = beforePull
 	found, warnings, err := images.Get(ctx, imageRequest(r))
 	if failed := (*image.Error)(nil); errors.As(err, &failed) {
-		f := r.unchangedFailure(ErrImage, failed.Doing, failed.Cause)
+		f := r.unchangedFailure(ErrImage, failed.Op, failed.Cause)
 		f.Advice = failed.Advice
 		if failed.Refused {
 			f.Kind = ErrUnfitImage

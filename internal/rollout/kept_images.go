@@ -58,7 +58,7 @@ func (e *Engine) WithKeptImages(ctx context.Context, w Workload) (*Engine, error
 	with.kept = slices.Concat(running, kept)
 	if e.Registry != nil {
 		// This registry client knows the configuration of these images, even if the registry is unreachable.
-		with.Registry = e.Registry.Knowing(image.Known(with.kept, e.Remotes))
+		with.Registry = e.Registry.Knowing(image.KnownConfigs(with.kept, e.Remotes))
 	}
 	return &with, nil
 }

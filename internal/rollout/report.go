@@ -46,7 +46,7 @@ func (r *run) explain(ctx context.Context, cause error) *Failure {
 		f.Instance, f.Output = output.Instance, output.Output
 		return f
 	}
-	if (r.image.Container || isService) && f.Instance != "" {
+	if (r.image.IsOCI || isService) && f.Instance != "" {
 		f.Output = r.outputOf(ctx, f.Instance, cause)
 	} else if at >= 0 && r.replicas[at].stage >= started {
 		f.Output = r.instances.LastOutput(ctx, f.Instance, r.replicas[at].next.UsesCloudInit())

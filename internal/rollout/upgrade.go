@@ -48,7 +48,7 @@ func (r *run) openUpgrade(ctx context.Context) (*upgrade.Upgrade, error) {
 	if err := upgrade.Supported(r.plan, r.members); err != nil {
 		return nil, err
 	}
-	if r.image.Container && !container.AllowsLowLevel(r.site) {
+	if r.image.IsOCI && !container.AllowsLowLevel(r.site) {
 		return nil, errors.New("the upgrade needs a clean shutdown, but in this project Incus kills containers one second after asking them to stop: " +
 			"set restricted.containers.lowlevel = allow on the project")
 	}

@@ -114,7 +114,7 @@ func (r *run) restartWarnings(ctx context.Context, found image.Image) []inventor
 func (r *run) predictNoRestart(ctx context.Context, t plan.Task, found image.Image) string {
 	old := cmp.Or(r.seen.Replicas[t.Replica.Key], &inventory.Replica{}).Active
 	config := health.ImageTags(r.kind, found.Config, found.Fingerprint, old)
-	isWatched := found.Container && container.AllowsLowLevel(r.site)
+	isWatched := found.IsOCI && container.AllowsLowLevel(r.site)
 	if !t.Creates() && old != nil {
 		config = old.Config
 		isWatched = instance.IsWatched(config)

@@ -67,8 +67,8 @@ func (s serverState) isLeftoverVolume(v volume) bool {
 
 // isLeftoverImage reports whether an image was downloaded, has no alias from the user, and is needed by nothing except leftover volumes.
 func (s serverState) isLeftoverImage(i incus.Image) bool {
-	// IsKeptBy recognizes the aliases that the provider itself has created.
-	hasUserAlias := slices.ContainsFunc(i.Aliases, func(alias incus.ImageAliasName) bool { return !image.IsKeptBy(alias) })
+	// IsKeepAlias recognizes the aliases that the provider itself has created.
+	hasUserAlias := slices.ContainsFunc(i.Aliases, func(alias incus.ImageAliasName) bool { return !image.IsKeepAlias(alias) })
 	if s.hasOfflineNode || hasUserAlias || i.UpdateSource == nil { // only a downloaded image has an UpdateSource
 		return false
 	}

@@ -72,7 +72,7 @@ type Setup struct {
 // the plan creates no instance of a container image, and inventory.ErrRefused if the image can't run as the App is configured.
 func Prepare(ctx context.Context, server Incus, instances *instance.Client, inputs Inputs) (*Setup, error) {
 	tasks := slices.DeleteFunc(slices.Clone(inputs.Plan.Tasks), func(t plan.Task) bool { return !t.Creates() })
-	if !inputs.Image.Container || len(tasks) == 0 {
+	if !inputs.Image.IsOCI || len(tasks) == 0 {
 		return nil, nil
 	}
 
@@ -102,7 +102,7 @@ func Prepare(ctx context.Context, server Incus, instances *instance.Client, inpu
 	if err != nil {
 		instances.Log(ctx, "could not read the configuration of the image from the server", map[string]any{"error": err.Error()})
 	}
-	if inputs.Image.Reused { // the server's copy may have the settings of another image with the same files
+	if inputs.Image.MayBeOtherBuild { // the server's copy may have the settings of another image with the same files
 		if err := s.correctReusedProcess(ctx, instances); err != nil {
 			return nil, err
 		}
@@ -133,7 +133,7 @@ func (s *Setup) Configure(spec renderer.Spec, config map[string]string, devices 
 	for key, value := range mainProcess.Config() {
 		config[key] = cmp.Or(spec.Config[key], value)
 	}
-	if s.Image.Reused {
+	if s.Image.MayBeOtherBuild {
 		s.correctReusedKeys(spec, config)
 	}
 

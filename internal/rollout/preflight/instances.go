@@ -25,7 +25,7 @@ func CheckInstances(ctx context.Context, c PlannedChange, img image.Image) []inv
 	}
 
 	server := c.Site.Server
-	if img.Container && !c.Site.RunsContainerImages { // the function Check already reports this problem
+	if img.IsOCI && !c.Site.RunsContainerImages { // the function Check already reports this problem
 		return nil
 	}
 
@@ -36,21 +36,21 @@ func CheckInstances(ctx context.Context, c PlannedChange, img image.Image) []inv
 		}
 
 		spec := c.Plan.Rendered[t.Replica.Key].Spec
-		uses := featureUsage{spec: spec, newVolumes: newVolumes(c.Want.App.Volumes, t), isContainerImage: img.Container, registryLogin: img.Login}
+		uses := featureUsage{spec: spec, newVolumes: newVolumes(c.Want.App.Volumes, t), isContainerImage: img.IsOCI, registryLogin: img.Login}
 		all = append(all, missingFeatures(server, uses)...)
 		all = append(all, c.kernelModuleWarnings(spec.Config)...)
 		all = append(all, lostOverrideWarnings(ctx, c.Incus, c.Seen.Replicas[t.Replica.Key], spec.Container)...)
-		if img.Container {
+		if img.IsOCI {
 			all = append(all, container.Problems(c.Site, spec, img.Config)...)
 			all = append(all, container.BuildProblems(cmp.Or(img.Architecture, c.Site.Architecture()), spec.Container.Options)...)
 		}
 		// Without the image's configuration from the registry, the new instance would silently lose a health check that comes from the image.
-		if err := health.UnreadCheck(c.Kind, c.Want.App, img.Fingerprint, t.Current); err != nil && img.Unread() {
+		if err := health.UnreadCheck(c.Kind, c.Want.App, img.Fingerprint, t.Current); err != nil && img.IsConfigUnread() {
 			all = append(all, inventory.Problem{Err: err})
 		}
 		all = append(all, mount.ImageWarnings(c.Kind.Type(), spec, c.Site.Profiles, img.Config)...)
-		all = append(all, container.NestingWarnings(c.Site, c.Want.App, spec, img.Container)...)
-		if hidden := mount.Predict(spec, c.Site.Profiles, img.Container); len(hidden) > 0 {
+		all = append(all, container.NestingWarnings(c.Site, c.Want.App, spec, img.IsOCI)...)
+		if hidden := mount.Predict(spec, c.Site.Profiles, img.IsOCI); len(hidden) > 0 {
 			all = append(all, inventory.Problem{Err: mount.Join(hidden)})
 		}
 	}

@@ -26,7 +26,7 @@ func (f Finder) Check(ctx context.Context, req Need) (Image, []inventory.Problem
 	}
 	var all []inventory.Problem
 	switch {
-	case s.image.Container:
+	case s.image.IsOCI:
 		all = s.checkInRegistry(ctx)
 	case s.parsedName.Remote == "" && s.remoteErr == nil: // a local image, which must already be on the server
 		if all, err = s.checkOnServer(ctx); err != nil {
@@ -38,15 +38,15 @@ func (f Finder) Check(ctx context.Context, req Need) (Image, []inventory.Problem
 
 // checkInRegistry reads the configuration of a container image from its registry, and warns if the image has no version tag.
 func (s *lookup) checkInRegistry(ctx context.Context) []inventory.Problem {
-	s.image.Fingerprint = s.Fingerprint
-	if s.Fingerprint == "" { // the image isn't pinned, so the server will download it
+	s.image.Fingerprint = s.PinnedFingerprint
+	if s.PinnedFingerprint == "" { // the image isn't pinned, so the server will download it
 		s.image.Login = s.remote.ForServer()
 	}
 	s.readRegistry(ctx)
 	s.verifyConfigMatches()
 
 	hasVersionTag := s.parsedName.Tag != "" && s.parsedName.Tag != "latest"
-	if s.Follows || s.parsedName.Digest != "" || hasVersionTag {
+	if s.FollowsTag || s.parsedName.Digest != "" || hasVersionTag {
 		return nil
 	}
 	// The user may intend this, so plans stop showing the warning after an apply (app.ShownOnce).
@@ -70,7 +70,7 @@ func (s *lookup) checkOnServer(ctx context.Context) ([]inventory.Problem, error)
 	case err != nil:
 		return nil, err
 	}
-	s.image.Fingerprint, s.image.Container = cmp.Or(s.Fingerprint, fingerprint), found.Properties["type"] == "oci"
+	s.image.Fingerprint, s.image.IsOCI = cmp.Or(s.PinnedFingerprint, fingerprint), found.Properties["type"] == "oci"
 	if s.App.Version != "" || found.Properties["version"] == "" {
 		return nil, nil
 	}
@@ -81,7 +81,7 @@ func (s *lookup) checkOnServer(ctx context.Context) ([]inventory.Problem, error)
 // Unsupported returns the reasons why the server or the App cannot use a container image from a registry. It sends no request.
 func Unsupported(server *incus.Server, remotes map[string]plan.ImageRemote, a renderer.App, p plan.Plan) []inventory.Problem {
 	s, err := Finder{Remotes: remotes}.parse(Need{App: a})
-	if err != nil || !s.image.Container || !p.Has(plan.Create, plan.Replace) {
+	if err != nil || !s.image.IsOCI || !p.Has(plan.Create, plan.Replace) {
 		return nil
 	}
 	var all []inventory.Problem

@@ -41,7 +41,7 @@ func (s *lookup) incompatibilities() (all []inventory.Problem) {
 
 // securityFixWarning warns if the server lacks the fix that prevents a container image from running code as root on the server.
 func (s *lookup) securityFixWarning() []inventory.Problem {
-	if !s.image.Container || !s.server.HasExtension("instance_oci") || !s.server.TrustsImages() {
+	if !s.image.IsOCI || !s.server.HasExtension("instance_oci") || !s.server.TrustsImages() {
 		return nil
 	}
 	err := fmt.Errorf("%s, so it seems to lack the fix of GHSA-hw96-p258-g4jg. Without that, a container image can run code as root of the server. "+

@@ -12,13 +12,13 @@ import (
 
 // Error reports that an App cannot get or use its image. No instance has been changed when it is returned.
 type Error struct {
-	Doing   string // the operation that failed, such as "get its image"
+	Op      string // the operation that failed, such as "get its image"
 	Cause   error
 	Advice  string // what the user should do; may be empty
 	Refused bool   // the image exists, but the App can't use it
 }
 
-func (e *Error) Error() string { return fmt.Sprintf("could not %s: %s", e.Doing, e.Cause) }
+func (e *Error) Error() string { return fmt.Sprintf("could not %s: %s", e.Op, e.Cause) }
 
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Cause }
@@ -29,7 +29,7 @@ const LimitAdvice = "The registry allows no more pulls for now. Wait and apply a
 
 // downloadError wraps the error of a failed download, and adds advice for the user.
 func (s *lookup) downloadError(err error) *Error {
-	e := &Error{Doing: "get its image", Cause: fmt.Errorf("image %q: %w", s.App.Image, err), Advice: s.downloadAdvice(err)}
+	e := &Error{Op: "get its image", Cause: fmt.Errorf("image %q: %w", s.App.Image, err), Advice: s.downloadAdvice(err)}
 	var apiErr *incus.Error
 	if e.Advice != "" && errors.As(err, &apiErr) {
 		e.Cause = fmt.Errorf("image %q: %s", s.App.Image, apiErr.Message) // omit the API request from the message

@@ -62,27 +62,27 @@ type Need struct {
 	Kind renderer.Renderer // the App's type
 	Plan plan.Plan
 	Seen inventory.App // the App's current state on the server
-	// Fingerprint pins the image, in case its name now refers to another image. If it is empty, App.Image is resolved.
-	Fingerprint string
-	// Digest is the build that the plan announced for a followed tag, or empty if there is none.
-	Digest string
-	// Follows is set if the App follows its tag, which means that it is updated whenever the tag points to a new build.
-	Follows bool
+	// PinnedFingerprint pins the image, in case its name now refers to another image. If it is empty, App.Image is resolved.
+	PinnedFingerprint string
+	// PlannedDigest is the build that the plan announced for a followed tag, or empty if there is none.
+	PlannedDigest string
+	// FollowsTag is set if the App follows its tag, which means that it is updated whenever the tag points to a new build.
+	FollowsTag bool
 }
 
 // Image is the image from which new instances are created.
 type Image struct {
-	Fingerprint string // empty at plan time if the server has yet to download the image
-	Version     string // version of the software in the image; empty if unknown
-	OwnVersion  bool   // Version was read from the build of a followed tag, so the argument `version` doesn't change it
-	Container   bool   // a container image (OCI) instead of a system image
+	Fingerprint        string // empty at plan time if the server has yet to download the image
+	Version            string // version of the software in the image; empty if unknown
+	IsVersionFromBuild bool   // Version was read from the build of a followed tag, so the argument `version` doesn't change it
+	IsOCI              bool   // a container image (OCI) instead of a system image
 	// Architecture is the name that Incus uses, such as "x86_64". It is set when the server's copy of the image is read.
 	Architecture string
 	// Config is the registry's configuration of exactly this image. It is nil for a system image, for a container image that was not
 	// downloaded from a registry, and if the registry can't be read.
 	Config *app.ImageConfig
-	// Reused is set if the server's copy may carry the settings of another build with the same layers. Config holds the correct settings.
-	Reused bool
+	// MayBeOtherBuild is set if the server's copy may carry the settings of another build with the same layers. Config holds the correct settings.
+	MayBeOtherBuild bool
 	// Digest identifies the image in its registry; empty if unknown.
 	Digest string
 	// Source is where the server downloads the image. Its Protocol is empty for a local image.
@@ -94,8 +94,8 @@ type Image struct {
 // Downloaded reports whether the server got the image from a remote.
 func (i Image) Downloaded() bool { return i.Source.Protocol != "" }
 
-// Unread reports whether the server has downloaded the image from a registry, but the provider could not read its configuration there.
-func (i Image) Unread() bool {
+// IsConfigUnread reports whether the server has downloaded the image from a registry, but the provider could not read its configuration there.
+func (i Image) IsConfigUnread() bool {
 	return i.Fingerprint != "" && i.Source.Protocol == "oci" && i.Config == nil
 }
 
@@ -105,7 +105,7 @@ func (i Image) Tags() map[string]string {
 	if i.Downloaded() {
 		tags[app.KeyDownloaded] = "true"
 	}
-	if i.OwnVersion {
+	if i.IsVersionFromBuild {
 		tags[app.KeyOwnVersion] = "true"
 	}
 	if i.Digest != "" {
@@ -135,7 +135,7 @@ func (f Finder) Get(ctx context.Context, req Need) (Image, app.Warnings, error) 
 	s.completeImage(ctx, found)
 	invalid := s.validate(ctx)
 	if invalid != nil {
-		if s.image.Downloaded() && req.Fingerprint == "" { // don't leave a rejected download behind
+		if s.image.Downloaded() && req.PinnedFingerprint == "" { // don't leave a rejected download behind
 			f.DeleteUnused(ctx, map[string]bool{found.Fingerprint: true})
 		}
 		return Image{}, nil, invalid
@@ -152,18 +152,18 @@ var errDeleted = errors.New("it was deleted right after its download")
 
 // find returns the server's copy of the image, and downloads the image if necessary.
 func (s *lookup) find(ctx context.Context) (*incus.Image, error) {
-	pinned := s.Fingerprint
+	pinned := s.PinnedFingerprint
 	if pinned != "" {
 		found, err := s.Incus.GetImage(ctx, pinned)
 		if err == nil {
 			return found, nil
 		}
 		if !errors.Is(err, incus.ErrNotFound) {
-			return nil, &Error{Doing: "find its image", Cause: err}
+			return nil, &Error{Op: "find its image", Cause: err}
 		}
 	}
 	if s.remoteErr != nil {
-		return nil, &Error{Doing: "find its image", Cause: s.remoteErr}
+		return nil, &Error{Op: "find its image", Cause: s.remoteErr}
 	}
 
 	s.Log(ctx, "get image "+s.App.Image, app.Step("pull "+s.App.Image))
@@ -174,7 +174,7 @@ func (s *lookup) find(ctx context.Context) (*incus.Image, error) {
 	}
 	if pinned != "" && fingerprint != pinned {
 		return nil, &Error{
-			Doing: "get its image", Advice: fmt.Sprintf("To roll out the new image, set image to its fingerprint: %q.", fingerprint),
+			Op: "get its image", Advice: fmt.Sprintf("To roll out the new image, set image to its fingerprint: %q.", fingerprint),
 			Cause: fmt.Errorf("the App uses image %.12s, which the server no longer has. The name %q now refers to a different image, %.12s",
 				pinned, s.App.Image, fingerprint),
 		}
@@ -185,7 +185,7 @@ func (s *lookup) find(ctx context.Context) (*incus.Image, error) {
 		err = fmt.Errorf("%w: %w", errDeleted, err)
 	}
 	if err != nil {
-		return nil, &Error{Doing: "read its image", Cause: err}
+		return nil, &Error{Op: "read its image", Cause: err}
 	}
 	if !slices.Contains(s.Architectures, found.Architecture) {
 		if s.image.Downloaded() {
@@ -213,7 +213,7 @@ func (s *lookup) download(ctx context.Context) (string, error) {
 
 		fingerprint, err := s.pull(ctx, s.image.Source, s.instanceType())
 		tagWouldFailToo := errors.Is(err, incus.ErrImageServer) || errors.Is(err, incus.ErrImageHidden) || errors.Is(err, incus.ErrImageLimit)
-		planRequiresDigest := s.Digest != ""
+		planRequiresDigest := s.PlannedDigest != ""
 		if err == nil || planRequiresDigest || ctx.Err() != nil || tagWouldFailToo {
 			return fingerprint, err
 		}
@@ -250,30 +250,30 @@ func (f Finder) pull(ctx context.Context, source incus.ImageSource, instanceType
 func (s *lookup) completeImage(ctx context.Context, found *incus.Image) {
 	s.image.Fingerprint = found.Fingerprint
 	s.image.Architecture = found.Architecture
-	s.image.Container = found.Properties["type"] == "oci"
+	s.image.IsOCI = found.Properties["type"] == "oci"
 	s.readRegistry(ctx)
 	s.verifyConfigMatches()
 	s.checkReuse(found)
 	// Refer to a pinned image by its digest, because the tag may have moved by the time GetAgain needs the source.
-	isPinned, isConfiguredByTag := s.Fingerprint != "", s.parsedName.Digest == "" && s.configuredSource.Alias != ""
+	isPinned, isConfiguredByTag := s.PinnedFingerprint != "", s.parsedName.Digest == "" && s.configuredSource.Alias != ""
 	if isPinned && s.image.Digest != "" && isConfiguredByTag {
 		s.image.Source.Alias = s.repository() + "@" + s.image.Digest
 	}
-	s.image.Version, s.image.OwnVersion = s.resolveVersion(found)
+	s.image.Version, s.image.IsVersionFromBuild = s.resolveVersion(found)
 }
 
 // validate returns an error if the App cannot use the image.
 func (s *lookup) validate(ctx context.Context) *Error {
 	containerArguments := s.App.Container.Differences(renderer.Container{}) // the names of those that are set, such as command
-	if !s.image.Container && len(containerArguments) > 0 {
+	if !s.image.IsOCI && len(containerArguments) > 0 {
 		return &Error{
-			Refused: true, Doing: "use its image", Advice: "Remove these arguments, or use a container image such as \"docker:nginx:1.28\".",
+			Refused: true, Op: "use its image", Advice: "Remove these arguments, or use a container image such as \"docker:nginx:1.28\".",
 			Cause: fmt.Errorf("%q is a system image, but these arguments require a container image: %s", s.App.Image, strings.Join(containerArguments, ", ")),
 		}
 	}
 	for _, p := range append(s.incompatibilities(), s.versionProblems(ctx)...) {
 		if p.WarningTitle == "" { // an error, not a warning
-			return &Error{Refused: true, Doing: "start the rollout", Cause: p.Err}
+			return &Error{Refused: true, Op: "start the rollout", Cause: p.Err}
 		}
 	}
 	return nil
@@ -294,12 +294,12 @@ func (s *lookup) checkReuse(found *incus.Image) {
 		s.configErr = nil
 	}
 	if config := s.image.Config; config != nil {
-		s.image.Reused = found.Fingerprint == fingerprintOfLayers(config.Layers)
+		s.image.MayBeOtherBuild = found.Fingerprint == fingerprintOfLayers(config.Layers)
 		return
 	}
 
 	hasOtherName := downloadedAs != "" && downloadedAs != s.configuredSource.Alias
-	isUnpinnedContainerImage := s.configuredSource.Protocol == "oci" && s.Fingerprint == ""
+	isUnpinnedContainerImage := s.configuredSource.Protocol == "oci" && s.PinnedFingerprint == ""
 	if isUnpinnedContainerImage && hasOtherName && identifiesByLayers(s.server) {
 		s.reuseWarning = fmt.Errorf("the server's Incus %s uses the image that it downloaded as %q for %q, because both have the same files. "+
 			"If they differ in their command or variables, the instances get the old ones. In that case, apply with -replace "+

@@ -44,8 +44,8 @@ func (f Finder) KeptOf(ctx context.Context, i *inventory.Instance, name string) 
 	return k
 }
 
-// Known returns the recorded configurations of kept images, in the form that package registry uses.
-func Known(all []Kept, remotes map[string]plan.ImageRemote) (known []registry.Known) {
+// KnownConfigs returns the recorded configurations of kept images, in the form that package registry uses.
+func KnownConfigs(all []Kept, remotes map[string]plan.ImageRemote) (known []registry.Known) {
 	for _, k := range all {
 		name, _ := RegistryName(k.Image, remotes)
 		if config := app.UnpackImageConfig(k.Config); config != nil {
@@ -80,7 +80,7 @@ func (f Finder) Fetch(ctx context.Context, wanted Wanted) (Kept, error) {
 	s.image.Fingerprint = found.Fingerprint
 	s.verifyConfigMatches()
 	if wanted.NeedsConfig && s.configErr != nil {
-		return Kept{}, &Error{Doing: "read the configuration of image " + a.Image, Cause: s.configErr}
+		return Kept{}, &Error{Op: "read the configuration of image " + a.Image, Cause: s.configErr}
 	}
 	return Kept{Fingerprint: found.Fingerprint, Image: a.Image, Digest: s.image.Digest, Config: app.PackImageConfig(s.image.Config)}, nil
 }
@@ -119,8 +119,8 @@ func (f Finder) aliasOf(holder string, k Kept) string {
 	return fmt.Sprintf("%s%.4x", f.aliasPrefix(holder), sha256.Sum256([]byte(k.Image+k.Fingerprint)))
 }
 
-// IsKeptBy reports whether an alias was created by Keep.
-func IsKeptBy(alias incus.ImageAliasName) bool {
+// IsKeepAlias reports whether an alias was created by Keep.
+func IsKeepAlias(alias incus.ImageAliasName) bool {
 	return strings.HasPrefix(alias.Name, "homelabops-") && json.Unmarshal([]byte(alias.Description), &Kept{}) == nil
 }
 

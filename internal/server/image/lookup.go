@@ -33,7 +33,7 @@ func (f Finder) newLookup(ctx context.Context, req Need) (*lookup, error) {
 	}
 	s.server, err = f.Incus.GetServer(ctx)
 	if err != nil {
-		return nil, &Error{Doing: "find its image", Cause: err}
+		return nil, &Error{Op: "find its image", Cause: err}
 	}
 	return s, nil
 }
@@ -41,12 +41,12 @@ func (f Finder) newLookup(ctx context.Context, req Need) (*lookup, error) {
 // parse returns a lookup without the server field. It sends no request.
 func (f Finder) parse(req Need) (*lookup, error) {
 	if _, err := version.ParseImage(req.App.Image); err != nil {
-		return nil, &Error{Doing: "parse its image reference", Cause: err}
+		return nil, &Error{Op: "parse its image reference", Cause: err}
 	}
 	s := &lookup{Finder: f, Need: req}
 	s.parsedName, s.remote, s.remoteErr = plan.ResolveImage(req.App.Image, f.Remotes)
 	s.configuredSource = sourceFor(s.parsedName, s.remote.ForServer()) // ForServer omits the login if the user doesn't want it sent
-	s.image = Image{Version: req.App.Version, Container: s.configuredSource.Protocol == "oci", Source: s.configuredSource}
+	s.image = Image{Version: req.App.Version, IsOCI: s.configuredSource.Protocol == "oci", Source: s.configuredSource}
 	return s, nil
 }
 

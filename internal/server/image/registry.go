@@ -47,14 +47,14 @@ func (s *lookup) readRegistry(ctx context.Context) {
 	}
 
 	s.hasReadRegistry = true
-	digestFromPlan, digestInName := s.Digest, s.parsedName.Digest
+	digestFromPlan, digestInName := s.PlannedDigest, s.parsedName.Digest
 	s.image.Digest = cmp.Or(digestFromPlan, s.recordedDigest(), digestInName)
 	if s.Registry == nil || !s.Plan.Has(plan.Create, plan.Replace) {
 		return
 	}
 	s.image.Config, s.configErr = s.Registry.Config(ctx, s.registryName(s.image.Digest), s.Architectures...)
 	// Adopt the registry's digest, unless the image is pinned: its tag may have moved since, which verifyConfigMatches checks later.
-	if s.configErr == nil && s.Fingerprint == "" {
+	if s.configErr == nil && s.PinnedFingerprint == "" {
 		s.image.Digest = s.image.Config.Digest
 	}
 }
@@ -62,7 +62,7 @@ func (s *lookup) readRegistry(ctx context.Context) {
 // recordedDigest returns the digest of the pinned image from the tags of an existing instance, or "" if no instance has recorded it.
 func (s *lookup) recordedDigest() string {
 	for _, i := range s.Seen.Instances() {
-		if digest := i.Config[app.KeyDigest]; digest != "" && s.Fingerprint != "" && i.Tags.Image == s.Fingerprint {
+		if digest := i.Config[app.KeyDigest]; digest != "" && s.PinnedFingerprint != "" && i.Tags.Image == s.PinnedFingerprint {
 			return digest
 		}
 	}
@@ -111,7 +111,7 @@ func (s *lookup) missingConfigWarning() inventory.Problem {
 	remote := fmt.Sprintf("%q in `image_remotes`", s.parsedName.Remote)
 	advice := "Check the network of the computer that runs Terraform. If the server uses a mirror, plain HTTP or a private certificate authority, " +
 		"set `server` or `certificate` for " + remote
-	pinnedImageIsGone := errors.Is(s.configErr, registry.ErrNotFound) && s.Fingerprint != ""
+	pinnedImageIsGone := errors.Is(s.configErr, registry.ErrNotFound) && s.PinnedFingerprint != ""
 	switch {
 	case errors.Is(s.configErr, errOtherImage), pinnedImageIsGone:
 		advice = "To use the registry's current image, put its version or digest into `image`"

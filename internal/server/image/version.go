@@ -105,7 +105,7 @@ func CheckStep(policy *version.Policy, from, to string, plansMajorUpgrade bool) 
 // plans are based on the image tag and the `version` argument, which can be wrong. Labels can be wrong too, so a mismatch is an error only if the App
 // type itself has read the version, and otherwise a warning.
 func (s *lookup) versionProblems(ctx context.Context) []inventory.Problem {
-	if !s.image.Container || !s.Plan.Has(plan.Create, plan.Replace) || s.Seen.Upgrading() { // an interrupted upgrade has instances of both versions
+	if !s.image.IsOCI || !s.Plan.Has(plan.Create, plan.Replace) || s.Seen.Upgrading() { // an interrupted upgrade has instances of both versions
 		return nil
 	}
 
@@ -131,7 +131,7 @@ func (s *lookup) versionProblems(ctx context.Context) []inventory.Problem {
 	// The configured version comes from the `version` argument, unless it is the version in the image tag.
 	fromArgument := s.App.Version != s.parsedName.VersionFor(s.Kind.Type().Versions) && s.App.Version != s.parsedName.Version
 	argumentIsWrong := majorDiffers && fromArgument && isReliable
-	if isPinned := s.Fingerprint != ""; argumentIsWrong && !isPinned && !s.runsSameMajor(ctx, inImage) {
+	if isPinned := s.PinnedFingerprint != ""; argumentIsWrong && !isPinned && !s.runsSameMajor(ctx, inImage) {
 		return problem(asError, fmt.Errorf("it contains version %s, but `version` is %q. Correct `version`, or choose another image", inImage, s.App.Version))
 	}
 
