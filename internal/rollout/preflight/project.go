@@ -108,7 +108,7 @@ func (c *projectCheck) checkInstances(planned []plannedInstance) {
 
 	for _, n := range planned {
 		c.add(asError, c.rules.CheckInstance(n.Instance)...)
-		c.add(asError, c.rules.CheckDeclared(n.Instance)...)
+		c.add(asError, c.rules.CheckRequiredLimits(n.Instance)...)
 		isRenamed := c.Plan.StableNames && n.task.Current != nil // the new instance takes over the name of the old one
 		if isRenamed && inventory.HasCloudInit(n.Config) && c.rules.ProtectsVolatileKeys(n.VM) {
 			c.add("cloud-init may run again", fmt.Errorf("the update renames instances, and project %q doesn't let the provider keep their cloud-init ID. "+
@@ -173,7 +173,7 @@ func (c *projectCheck) checkSnapshots(ctx context.Context, planned []plannedInst
 // checkLimits checks that the project's limits leave room for the additional instances and volumes that exist during the rollout.
 func (c *projectCheck) checkLimits(ctx context.Context, planned []plannedInstance) error {
 	hasLeftovers := slices.ContainsFunc(c.Plan.Tasks, func(t plan.Task) bool { return t.Candidate != nil || len(t.Discard) > 0 })
-	if !c.rules.Limited() || hasLeftovers { // current usage would count leftover instances, which the apply reuses or deletes
+	if !c.rules.HasLimits() || hasLeftovers { // current usage would count leftover instances, which the apply reuses or deletes
 		return nil
 	}
 

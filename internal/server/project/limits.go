@@ -67,9 +67,9 @@ func (r Rules) CheckLimits(state incus.ProjectState, demand Demand) []error {
 	return all
 }
 
-// CheckDeclared returns an error for each CPU, memory or process limit of the project that the instance does not set for itself. Incus requires the
+// CheckRequiredLimits returns an error for each CPU, memory or process limit of the project that the instance does not set for itself. Incus requires the
 // instance to set them.
-func (r Rules) CheckDeclared(i Instance) []error {
+func (r Rules) CheckRequiredLimits(i Instance) []error {
 	var all []error
 	for _, key := range []string{"limits.cpu", "limits.memory", "limits.processes"} {
 		applies := !i.VM || key != "limits.processes"

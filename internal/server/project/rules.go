@@ -19,8 +19,8 @@ type Rules incus.Project
 // Restricted reports whether the project's restricted.* keys apply.
 func (r Rules) Restricted() bool { return app.IsTrue(r.Config["restricted"]) }
 
-// Limited reports whether the project has a limits.* key.
-func (r Rules) Limited() bool {
+// HasLimits reports whether the project has a limits.* key.
+func (r Rules) HasLimits() bool {
 	for key := range r.Config {
 		if app.IsLimit(key) {
 			return true
@@ -87,7 +87,7 @@ func LowLevelKey(vm bool) string {
 
 // ProtectsVolatileKeys reports whether Incus rejects changes to volatile.* keys. Any limits.* key has this effect, even without `restricted`.
 func (r Rules) ProtectsVolatileKeys(vm bool) bool {
-	return (r.Restricted() || r.Limited()) && r.Config[LowLevelKey(vm)] != "allow"
+	return (r.Restricted() || r.HasLimits()) && r.Config[LowLevelKey(vm)] != "allow"
 }
 
 const imageServersKey = "restricted.images.servers"
