@@ -28,7 +28,7 @@ type bridges map[string]network.Bridge
 // main returns the name of the stack's main network, which is the first of its bridges or else n itself. It is the value of the attribute `network`.
 func (all bridges) main(n network.Network) string {
 	if len(all) > 0 {
-		n = n.On(slices.MinFunc(slices.Collect(maps.Values(all)), network.Bridge.Compare))
+		n = n.ForBridge(slices.MinFunc(slices.Collect(maps.Values(all)), network.Bridge.Compare))
 	}
 	return n.Name()
 }
@@ -77,7 +77,7 @@ func (p *planner) assignBridges() {
 
 // attachToBridge connects the App of a service to its bridge. It adds an explicit eth0 device only if the service has settings for that device.
 func (b appBuilder) attachToBridge(s compose.Service, a *renderer.App) {
-	a.Network = b.Network.On(b.bridges[a.Name]).Name()
+	a.Network = b.Network.ForBridge(b.bridges[a.Name]).Name()
 	own := maps.Clone(s.NIC)
 	if s.Segment.Address.IsValid() {
 		own["ipv4.address"] = s.Segment.Address.String()
@@ -94,8 +94,8 @@ func (b appBuilder) networkAccess(s compose.Service) network.Access {
 	// If the user has chosen the address, or the subnet of the main bridge (index 0), no other subnet will do.
 	needsExactSubnet := segment.Address.IsValid() || (segment.Index == 0 && b.Input.Subnet.IsValid())
 	return network.Access{
-		Networks: segment.Networks, Internal: segment.Internal, Address: segment.Address, Exact: needsExactSubnet,
-		Addressed: b.hasFixedAddresses, Pooled: s.Deploy.Pooled, Spare: b.hasSpareAddresses(s), Spans: b.spansCluster, Plain: b.spansCluster && segment.Plain,
+		Networks: segment.Networks, Internal: segment.Internal, Address: segment.Address, NeedsItsSubnet: needsExactSubnet,
+		HasFixedAddress: b.hasFixedAddresses, HasPooledNames: s.Deploy.Pooled, HasSpareAddress: b.hasSpareAddresses(s), SpansNodes: b.spansCluster, IsUnencrypted: b.spansCluster && segment.Plain,
 	}
 }
 
@@ -119,9 +119,9 @@ func (b appBuilder) hasSpareAddresses(s compose.Service) bool {
 func (r *record) networkMember(first string, seen inventory.App) network.Member {
 	m := network.Member{App: r.Config.App.Name, Bridge: r.Summary.Bridge, Access: r.Access, Names: map[string]string{}}
 	namespaceOwner := r.Config.App.Container.Options.Network.JoinedInstance
-	if want := r.Config.load(); m.Addressed && want.Replicas.PerNode {
+	if want := r.Config.load(); m.HasFixedAddress && want.Replicas.PerNode {
 		first = m.App
-	} else if m.Addressed {
+	} else if m.HasFixedAddress {
 		first = app.StableName(m.App, want.Replicas.Single(), "0")
 	}
 	if namespaceOwner == "" {
@@ -129,8 +129,8 @@ func (r *record) networkMember(first string, seen inventory.App) network.Member 
 		m.PerNode = r.Config.Replicas.PerNode
 	}
 
-	if m.Spare && !r.Config.Replicas.PerNode {
-		m.Reserved = r.possibleNames()
+	if m.HasSpareAddress && !r.Config.Replicas.PerNode {
+		m.ReservedNames = r.possibleNames()
 	}
 	for n := 1; n < r.Config.Replicas.Count; n++ {
 		name := fmt.Sprint(m.App, "-", n)
@@ -138,7 +138,7 @@ func (r *record) networkMember(first string, seen inventory.App) network.Member 
 	}
 	for _, alias := range append([]string{first, cmp.Or(r.host(), first)}, r.Aliases...) {
 		m.Names[alias] = cmp.Or(namespaceOwner, first)
-		if m.Pooled { // the name resolves to all replicas
+		if m.HasPooledNames { // the name resolves to all replicas
 			m.Names[alias] = alias
 		}
 	}
@@ -166,7 +166,7 @@ func (r *record) possibleNames() []string {
 
 // host returns the DNS name of the whole service, which only exists with fixed addresses. r may be nil.
 func (r *record) host() string {
-	if r == nil || !r.Access.Addressed {
+	if r == nil || !r.Access.HasFixedAddress {
 		return ""
 	}
 	return r.Config.App.Name
@@ -217,7 +217,7 @@ func (all Services) NetworkMatches(ctx context.Context, e *rollout.Engine, n net
 
 	layout := all.Layout()
 	matches, err := n.Matches(ctx, e.Incus, layout)
-	if !matches || !slices.ContainsFunc(layout, func(m network.Member) bool { return m.Addressed }) {
+	if !matches || !slices.ContainsFunc(layout, func(m network.Member) bool { return m.HasFixedAddress }) {
 		return matches, err
 	}
 	return (&deploy.Links{Engine: e, Network: n}).Match(ctx)

@@ -115,10 +115,10 @@ func (b appBuilder) newRecord(s compose.Service, order int, image compose.Image,
 
 	r.Access = b.networkAccess(s)
 	r.Summary.Bridge = b.bridges[want.App.Name]
-	r.Summary.HasFixedAddresses = r.Access.Addressed
-	r.Summary.HasPooledDNS = r.Access.Pooled
-	r.Summary.HasSpareIPs = r.Access.Spare
-	r.Summary.SpansCluster = r.Access.Spans
+	r.Summary.HasFixedAddresses = r.Access.HasFixedAddress
+	r.Summary.HasPooledDNS = r.Access.HasPooledNames
+	r.Summary.HasSpareIPs = r.Access.HasSpareAddress
+	r.Summary.SpansCluster = r.Access.SpansNodes
 	r.Summary.OpenPorts = openPorts(want.App.Ports)
 
 	for _, other := range b.Project.Services {

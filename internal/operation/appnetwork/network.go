@@ -149,7 +149,7 @@ func (n Network) Check(ctx context.Context) (app.Warnings, error) {
 	}
 
 	set := n.linkSet(state)
-	changesEncryption := state.bridge.Plain != n.Want.Plain
+	changesEncryption := state.bridge.IsUnencrypted != n.Want.IsUnencrypted
 	replacesLinks := changesEncryption || (set.HasOtherBuild() && !shouldDeferLinkUpdate(set)) // another build of the program that runs in a link
 	if replacesLinks && len(set.Online) > 1 && len(state.users()) > 0 {
 		warnings.Addf("Traffic between nodes pauses", "the apply replaces its links. For some seconds, no App reaches another node.")
@@ -159,10 +159,10 @@ func (n Network) Check(ctx context.Context) (app.Warnings, error) {
 
 // validate returns an error if the change is not possible in the current state of the server.
 func (n Network) validate(ctx context.Context, state serverState) error {
-	changesEncryption := state.bridge != nil && state.bridge.Plain != n.Want.Plain
+	changesEncryption := state.bridge != nil && state.bridge.IsUnencrypted != n.Want.IsUnencrypted
 	if n.IsNew && changesEncryption && len(state.users()) > 0 {
 		return inventory.Refusal("it exists with encrypted = %t, and these use it: %s. Another state may manage it, so a creation doesn't change that. "+
-			"If it is yours, keep or import the resource, and change encrypted in an update", !state.bridge.Plain, inventory.Joined(state.users())).Err
+			"If it is yours, keep or import the resource, and change encrypted in an update", !state.bridge.IsUnencrypted, inventory.Joined(state.users())).Err
 	}
 
 	createsBridge := state.bridge == nil || n.changesSubnet(state)

@@ -69,7 +69,7 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 func (r *Resource) checkOnServer(ctx context.Context, next *model, isNew bool, previousName string) (diags diag.Diagnostics) {
 	name := next.Name.ValueString()
 	network := r.newNetwork(r.Connection.Reader, next)
-	network.Want.Former = previousName
+	network.Want.ReplacedName = previousName
 	network.IsNew = isNew
 
 	warnings, err := network.Check(ctx)

@@ -106,7 +106,7 @@ func (r *Resource) Read(ctx context.Context, req resource.ReadRequest, resp *res
 
 	resp.Diagnostics.Append(outcome.Warnings(r.Noun, m.Name.ValueString(), found.Warnings)...)
 	m.Subnet = types.StringValue(found.Subnet.String())
-	m.Encrypted = types.BoolValue(!found.Plain)
+	m.Encrypted = types.BoolValue(!found.IsUnencrypted)
 	m.Status = types.StringValue(ready)
 	if found.Drifted {
 		m.Status = types.StringValue(drifted)

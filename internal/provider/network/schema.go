@@ -81,7 +81,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 // readArguments validates the arguments and returns the desired network. Unknown values are left out.
 func readArguments(m *model) (bridges.ForApps, diag.Diagnostics) {
 	var r argument.Reader
-	want := bridges.ForApps{Name: r.Name(m.Name), Plain: m.Encrypted.Equal(types.BoolValue(false))}
+	want := bridges.ForApps{Name: r.Name(m.Name), IsUnencrypted: m.Encrypted.Equal(types.BoolValue(false))}
 	if length := len(want.Name); length > maxName || (length > 0 && length < minName) {
 		r.Refuse(path.Root("name"), "Invalid name", "Name %q has %d characters. Use %d to %d.", want.Name, length, minName, maxName)
 	}

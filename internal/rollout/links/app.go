@@ -36,8 +36,8 @@ func (p *Placement) settingsJSON() string {
 	shared := p.Bridge.Link
 	settings := link.Settings{Address: netip.PrefixFrom(shared.Address, p.Bridge.Gateway.Bits()), Gateway: p.Bridge.Gateway.Addr()}
 	if tunnelEnd, hasTunnel := shared.Nodes[p.Node.Name]; hasTunnel {
-		settings.Tunnel = &link.Tunnel{Own: tunnelEnd.Own, Port: shared.Port, Plain: shared.Plain}
-		settings.Learns = shared.Learns // the link answers DNS queries from names that it learns, instead of from its configuration
+		settings.Tunnel = &link.Tunnel{Own: tunnelEnd.LinkAddress, Port: shared.Port, Plain: shared.IsUnencrypted}
+		settings.Learns = shared.LearnsHosts // the link answers DNS queries from names that it learns, instead of from its configuration
 	}
 	text, _ := json.Marshal(settings) // can't fail for addresses
 	return string(text)

@@ -33,7 +33,7 @@ func (c PlannedChange) bridgeProblems(ctx context.Context) ([]inventory.Problem,
 		if err != nil {
 			return nil, err
 		}
-		if bridge.Type == "bridge" && !network.Spans(*bridge) {
+		if bridge.Type == "bridge" && !network.SpansNodes(*bridge) {
 			all = append(all, inventory.Problem{Err: fmt.Errorf("%w: upstream %s is on the bridge of its stack, which only instances on node %s reach. "+
 				"Set cluster_group to a group with only that node, remove node from the stack, or use a port that it publishes",
 				inventory.ErrRefused, name, instances[serviceIndex].Location)})

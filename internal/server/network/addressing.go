@@ -15,12 +15,12 @@ import (
 type Addressing struct {
 	// Slots holds the addresses of each replica, keyed by replica name.
 	Slots map[string]Slot `json:"slots,omitempty"`
-	// Pools maps each DNS name that resolves to all replicas of an App to the name of that App.
-	Pools map[string]string `json:"pools,omitempty"`
+	// PooledNames maps each DNS name that resolves to all replicas of an App to the name of that App.
+	PooledNames map[string]string `json:"pools,omitempty"`
 	// Link is nil unless the bridge has Pools or spans several nodes.
 	Link *Link `json:"link,omitempty"`
-	// Reserved lists names that future replicas may get. dnsmasq forwards them to the link in advance, so that scaling doesn't restart dnsmasq.
-	Reserved []string `json:"reserved,omitempty"`
+	// ReservedNames lists names that future replicas may get. dnsmasq forwards them to the link in advance, so that scaling doesn't restart dnsmasq.
+	ReservedNames []string `json:"reserved,omitempty"`
 }
 
 // Slot holds the fixed addresses of one replica: one address, or two if a new instance has to run alongside the old one during an update.
@@ -31,18 +31,18 @@ type Slot struct {
 
 // Link holds the settings that the link containers of a bridge share. If Nodes is empty, there is no tunnel between nodes.
 type Link struct {
-	Address netip.Addr          `json:"address"`
-	Port    uint16              `json:"port,omitempty"`
-	Plain   bool                `json:"plain,omitempty"`  // the tunnel is not encrypted
-	MAC     string              `json:"mac,omitempty"`    // empty if any MAC address will do
-	Learns  bool                `json:"learns,omitempty"` // the link answers DNS queries from the hosts that it has learned, not from a configured list
-	Nodes   map[string]LinkNode `json:"nodes,omitempty"`
+	Address       netip.Addr          `json:"address"`
+	Port          uint16              `json:"port,omitempty"`
+	IsUnencrypted bool                `json:"plain,omitempty"`  // the tunnel is not encrypted
+	MAC           string              `json:"mac,omitempty"`    // empty if any MAC address will do
+	LearnsHosts   bool                `json:"learns,omitempty"` // the link answers DNS queries from the hosts that it has learned, not from a configured list
+	Nodes         map[string]LinkNode `json:"nodes,omitempty"`
 }
 
 // LinkNode is a node's end of the tunnel.
 type LinkNode struct {
-	Own      netip.Addr `json:"own"`      // the link's own address in the bridge's subnet
-	Endpoint netip.Addr `json:"endpoint"` // the address at which the other nodes reach this node
+	LinkAddress netip.Addr `json:"own"`      // the link's own address in the bridge's subnet
+	Endpoint    netip.Addr `json:"endpoint"` // the address at which the other nodes reach this node
 }
 
 // The range of UDP ports for tunnels. Each bridge that spans several nodes uses one port. The range starts just above WireGuard's default port.
@@ -51,8 +51,8 @@ const (
 	LastPort  = 51999
 )
 
-// Spans reports whether a bridge has a tunnel, so that its instances can be reached from every node.
-func Spans(bridge incus.Network) bool {
+// SpansNodes reports whether a bridge has a tunnel, so that its instances can be reached from every node.
+func SpansNodes(bridge incus.Network) bool {
 	link := parseBridge(bridge).Link
 	return link != nil && len(link.Nodes) > 0
 }
@@ -78,7 +78,7 @@ func (a Addressing) LinkedNames() map[string][]netip.Addr {
 		return nil
 	}
 	all := map[string][]netip.Addr{}
-	for name, appName := range a.Pools {
+	for name, appName := range a.PooledNames {
 		all[name] = a.AddressesOf(appName)
 	}
 	for name, slot := range a.Slots {
@@ -95,7 +95,7 @@ func (a Addressing) assignedAddresses() []netip.Addr {
 	if a.Link != nil {
 		all = append(all, a.Link.Address)
 		for _, node := range a.Link.Nodes {
-			all = append(all, node.Own)
+			all = append(all, node.LinkAddress)
 		}
 	}
 	return all
@@ -104,7 +104,7 @@ func (a Addressing) assignedAddresses() []netip.Addr {
 // reservedAddresses returns the addresses that are set aside for future replicas. They are excluded from DHCP in advance, because otherwise each new
 // replica would change the DHCP ranges and restart dnsmasq.
 func (a Addressing) reservedAddresses(gateway netip.Prefix) (all []netip.Addr) {
-	if len(a.Reserved) == 0 || !gateway.Addr().Is4() {
+	if len(a.ReservedNames) == 0 || !gateway.Addr().Is4() {
 		return nil
 	}
 

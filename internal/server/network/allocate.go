@@ -31,7 +31,7 @@ type allocator struct {
 
 // allocate returns the fixed addresses for the members of a bridge. It returns the zero value if no member needs any.
 func (v stackView) allocate(ctx context.Context, current bridgeState, members Layout) (Addressing, error) {
-	if !slices.ContainsFunc(members, func(m Member) bool { return m.Addressed }) {
+	if !slices.ContainsFunc(members, func(m Member) bool { return m.HasFixedAddress }) {
 		return Addressing{}, nil
 	}
 
@@ -46,19 +46,19 @@ func (v stackView) allocate(ctx context.Context, current bridgeState, members La
 
 	// In a subnet that the user chose, start in the upper half, because users pick low addresses when they add an ipv4_address later. The exception is
 	// a bridge with names reserved for future replicas: its lower half is already excluded from DHCP for them.
-	prefersUpperHalf := members[0].Bridge.Gateway.IsValid() && !slices.ContainsFunc(members, func(m Member) bool { return len(m.Reserved) > 0 })
+	prefersUpperHalf := members[0].Bridge.Gateway.IsValid() && !slices.ContainsFunc(members, func(m Member) bool { return len(m.ReservedNames) > 0 })
 	if prefersUpperHalf {
 		a.searchAfter = middleOf(gatewayOf(current.Network))
 	}
 
 	hasPort := current.Link != nil && current.Link.Port != 0
-	if !hasPort && slices.ContainsFunc(members, func(m Member) bool { return m.Spans }) {
+	if !hasPort && slices.ContainsFunc(members, func(m Member) bool { return m.SpansNodes }) {
 		a.usedPorts, a.err = readTunnelPorts(ctx, v.server, v.desiredBridges)
 	}
 
-	next := Addressing{Slots: a.assignSlots(members), Pools: pooledNames(members), Link: a.assignLink(members)}
+	next := Addressing{Slots: a.assignSlots(members), PooledNames: pooledNames(members), Link: a.assignLink(members)}
 	for _, m := range members {
-		next.Reserved = sortedUnion(next.Reserved, m.Reserved)
+		next.ReservedNames = sortedUnion(next.ReservedNames, m.ReservedNames)
 	}
 	return next, a.err
 }
@@ -89,7 +89,7 @@ func pooledNames(members Layout) map[string]string {
 	for _, m := range slices.Backward(members) {
 		for name := range m.Names {
 			delete(pools, name)
-			if _, isReplica := m.Replicas[name]; m.Pooled && !isReplica {
+			if _, isReplica := m.Replicas[name]; m.HasPooledNames && !isReplica {
 				pools[name] = m.App
 			}
 		}
@@ -112,7 +112,7 @@ func (a *allocator) assignSlots(members Layout) map[string]Slot {
 			if len(addresses) == 0 {
 				addresses = a.initialAddresses(m, name)
 			}
-			if m.Spare && len(addresses) == 1 {
+			if m.HasSpareAddress && len(addresses) == 1 {
 				addresses = append(addresses, a.spareAddress(name, addresses[0]))
 			}
 			all[name] = Slot{m.App, addresses}
@@ -148,7 +148,7 @@ func (a *allocator) initialAddresses(m Member, name string) []netip.Addr {
 	switch {
 	case m.Address.IsValid():
 		return []netip.Addr{m.Address}
-	case m.Spare && len(previous) > 0: // the replica needs two addresses, so it keeps its whole slot
+	case m.HasSpareAddress && len(previous) > 0: // the replica needs two addresses, so it keeps its whole slot
 		return slices.Clone(previous)
 	case len(previous) > 0 && !slices.Contains(previous, instanceAddress): // it needs one address, and its instance uses none from the slot
 		return []netip.Addr{previous[0]}
@@ -206,14 +206,14 @@ func (a *allocator) keepOrTakeFree(previous netip.Addr) netip.Addr {
 
 // assignLink returns the link settings of the bridge, or nil if no member needs a link.
 func (a *allocator) assignLink(members Layout) *Link {
-	spanning := slices.IndexFunc(members, func(m Member) bool { return m.Spans })
-	if spanning < 0 && !slices.ContainsFunc(members, func(m Member) bool { return m.Pooled }) {
+	spanning := slices.IndexFunc(members, func(m Member) bool { return m.SpansNodes })
+	if spanning < 0 && !slices.ContainsFunc(members, func(m Member) bool { return m.HasPooledNames }) {
 		return nil
 	}
 	previous := cmp.Or(a.previous.Link, &Link{})
 	link := &Link{Address: a.keepOrTakeFree(previous.Address)}
 	if spanning >= 0 {
-		link.Plain = members[spanning].Plain
+		link.IsUnencrypted = members[spanning].IsUnencrypted
 		a.addTunnel(link, previous)
 	}
 	return link
@@ -231,7 +231,7 @@ func (a *allocator) addTunnel(link, previous *Link) {
 		if err != nil {
 			a.err = fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 		}
-		link.Nodes[node.Name] = LinkNode{Own: a.keepOrTakeFree(previous.Nodes[node.Name].Own), Endpoint: endpoint}
+		link.Nodes[node.Name] = LinkNode{LinkAddress: a.keepOrTakeFree(previous.Nodes[node.Name].LinkAddress), Endpoint: endpoint}
 	}
 }
 

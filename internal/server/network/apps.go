@@ -25,8 +25,8 @@ import (
 type ForApps struct {
 	Project, Name string
 	Subnet        addresses.Subnet // the zero value chooses a free subnet
-	Plain         bool             // the tunnel between nodes is not encrypted
-	Former        string           // when planning: the network that Terraform destroys before it creates this one
+	IsUnencrypted bool             // the tunnel between nodes is not encrypted
+	ReplacedName  string           // when planning: the network that Terraform destroys before it creates this one
 }
 
 // AppBridge is the bridge of a homelabops_network as read from the server.
@@ -75,7 +75,7 @@ func (a ForApps) parse(current incus.Network) (_ *AppBridge, err error) {
 	}
 
 	link := cmp.Or(parseBridge(current).Link, &Link{})
-	a.Plain = link.Plain
+	a.IsUnencrypted = link.IsUnencrypted
 	addressed := Addressed{Name: a.Name, Gateway: a.Subnet.Gateway(), Addressing: Addressing{Link: link}}
 	return &AppBridge{ForApps: a, Addressed: addressed, UsedBy: current.UsedBy, config: current.Config}, nil
 }
@@ -100,7 +100,7 @@ func (a ForApps) ChooseSubnet(ctx context.Context, server Incus) (addresses.Subn
 	}
 
 	// The network itself and its predecessor are deleted before the bridge is created, so their subnets count as free.
-	used = slices.DeleteFunc(used, func(u usedSubnet) bool { return u.usedBy == "network "+a.Name || u.usedBy == "network "+a.Former })
+	used = slices.DeleteFunc(used, func(u usedSubnet) bool { return u.usedBy == "network "+a.Name || u.usedBy == "network "+a.ReplacedName })
 
 	if !a.Subnet.IsValid() {
 		gateway, err := n.freeSubnet(used)
@@ -155,7 +155,7 @@ func (a ForApps) desiredConfig(ctx context.Context, server Incus, nodes fleet.Fl
 		// Leases are short, because a node keeps the lease of an instance that has moved away, and keeps resolving its name.
 		"ipv4.dhcp.expiry": "15m",
 	}
-	link := &Link{Address: a.Subnet.Gateway().Addr().Next(), MAC: linkMAC, Plain: a.Plain, Learns: true}
+	link := &Link{Address: a.Subnet.Gateway().Addr().Next(), MAC: linkMAC, IsUnencrypted: a.IsUnencrypted, LearnsHosts: true}
 
 	if nodes.Mode == fleet.Cluster {
 		if err := a.addTunnel(ctx, server, nodes, link, previous); err != nil {
@@ -174,7 +174,7 @@ func (a ForApps) addTunnel(ctx context.Context, server Incus, nodes fleet.Fleet,
 	bridge := incus.Network{Name: a.Name, Config: map[string]string{"ipv4.address": a.Subnet.Gateway().String()}}
 	used := slices.Concat([]netip.Addr{link.Address}, a.Subnet.Pool(), a.Subnet.Dynamic())
 	for _, node := range nodes.Nodes {
-		used = append(used, previous.Nodes[node.Name].Own)
+		used = append(used, previous.Nodes[node.Name].LinkAddress)
 	}
 
 	ends := &allocator{bridge: bridge, nodes: nodes, usedAddresses: used}

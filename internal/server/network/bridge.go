@@ -19,13 +19,13 @@ const keyMembers = app.TagPrefix + "members"
 
 // memberSummary merges all Members of one bridge. Its JSON names are part of app.Format.
 type memberSummary struct {
-	Generation int                 `json:"generation"` // a stack gets a new generation of bridges when its services are regrouped
-	Apps       []string            `json:"apps"`
-	Names      map[string]string   `json:"names"`           // maps each DNS name to the instance name that it resolves to
-	Networks   map[string][]string `json:"networks"`        // the DNS names on each Compose network
-	Fixed      []netip.Addr        `json:"fixed,omitempty"` // the ipv4_address of each service that has one
-	Internal   bool                `json:"internal,omitempty"`
-	Sealed     bool                `json:"-"`
+	Generation    int                 `json:"generation"` // a stack gets a new generation of bridges when its services are regrouped
+	Apps          []string            `json:"apps"`
+	Names         map[string]string   `json:"names"`           // maps each DNS name to the instance name that it resolves to
+	Networks      map[string][]string `json:"networks"`        // the DNS names on each Compose network
+	ConfiguredIPs []netip.Addr        `json:"fixed,omitempty"` // the ipv4_address of each service that has one
+	Internal      bool                `json:"internal,omitempty"`
+	Sealed        bool                `json:"-"`
 	// UsesHubs is false for a legacy bridge. Releases up to commit 22a7f2de don't know this field, and drop it when they write the bridge.
 	UsesHubs bool `json:"hubs,omitempty"`
 	Addressing
@@ -46,13 +46,13 @@ func (l Layout) summarize(b Bridge) memberSummary {
 		maps.Copy(all.Names, m.Names)
 		for network, names := range m.Networks {
 			instanceNames := slices.Collect(maps.Values(m.Names))
-			all.Networks[network] = sortedUnion(all.Networks[network], names, m.Reserved, instanceNames)
+			all.Networks[network] = sortedUnion(all.Networks[network], names, m.ReservedNames, instanceNames)
 		}
-		if m.Address.IsValid() && !slices.Contains(all.Fixed, m.Address) {
-			all.Fixed = append(all.Fixed, m.Address)
+		if m.Address.IsValid() && !slices.Contains(all.ConfiguredIPs, m.Address) {
+			all.ConfiguredIPs = append(all.ConfiguredIPs, m.Address)
 		}
 	}
-	slices.SortFunc(all.Fixed, netip.Addr.Compare)
+	slices.SortFunc(all.ConfiguredIPs, netip.Addr.Compare)
 	return all
 }
 
@@ -142,12 +142,12 @@ func (s bridgeState) desiredConfig(related neighbours) map[string]string {
 
 	// A sealed bridge must have no route out. The DHCP client of Incus 7.0 requires a router, so DHCP announces an address that nothing uses.
 	if gateway := gatewayOf(s.Network); s.Sealed && gateway.IsValid() {
-		s.Fixed = []netip.Addr{gateway.Addr().Next()}
-		config["ipv4.dhcp.gateway"], config["ipv4.nat"] = s.Fixed[0].String(), "false"
+		s.ConfiguredIPs = []netip.Addr{gateway.Addr().Next()}
+		config["ipv4.dhcp.gateway"], config["ipv4.nat"] = s.ConfiguredIPs[0].String(), "false"
 	}
 
 	// Keep DHCP from handing out the fixed addresses.
-	if fixed := slices.Concat(s.assignedAddresses(), s.Fixed, s.reservedAddresses(gatewayOf(s.Network))); len(fixed) > 0 {
+	if fixed := slices.Concat(s.assignedAddresses(), s.ConfiguredIPs, s.reservedAddresses(gatewayOf(s.Network))); len(fixed) > 0 {
 		config["ipv4.dhcp.ranges"] = rangesWithout(gatewayOf(s.Network), fixed)
 	}
 	return config

@@ -194,8 +194,8 @@ func (v stackView) writeAll(ctx context.Context) error {
 func (v *stackView) readBridgesChangingHub(ctx context.Context) ([]bridgeState, error) {
 	all, err := v.readWhere(ctx, func(name string) bool {
 		isOwn := slices.ContainsFunc(v.desiredBridges, func(s bridgeState) bool { return s.Name == name })
-		hubNetworks := v.desiredRoster[name].Shared // the Compose networks that determine the bridge's hub
-		return !isOwn && len(hubNetworks) > 0 && !slices.Equal(hubNetworks, v.validRoster[name].Shared)
+		hubNetworks := v.desiredRoster[name].HubNetworks // the Compose networks that determine the bridge's hub
+		return !isOwn && len(hubNetworks) > 0 && !slices.Equal(hubNetworks, v.validRoster[name].HubNetworks)
 	})
 	if err != nil {
 		return nil, err

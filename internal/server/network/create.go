@@ -64,8 +64,8 @@ func (v stackView) createMissing(ctx context.Context) error {
 	}
 
 	for _, b := range v.bridgesToCreate {
-		if err := v.deleteIncomplete(ctx, v.server, v.On(b).Name()); err != nil {
-			return fmt.Errorf("could not set up network %s: %w", v.On(b).Name(), err)
+		if err := v.deleteIncomplete(ctx, v.server, v.ForBridge(b).Name()); err != nil {
+			return fmt.Errorf("could not set up network %s: %w", v.ForBridge(b).Name(), err)
 		}
 	}
 
@@ -91,9 +91,9 @@ func (v stackView) createMissing(ctx context.Context) error {
 // withPlannedBridges returns a copy of the view that includes the missing bridges, each with a subnet and its fixed addresses. It writes nothing.
 func (v stackView) withPlannedBridges(ctx context.Context, used usedSubnets) (stackView, error) {
 	for _, b := range v.bridgesToCreate {
-		subnet, err := v.On(b).chooseSubnet(used, v.layout)
+		subnet, err := v.ForBridge(b).chooseSubnet(used, v.layout)
 		if err != nil {
-			return v, fmt.Errorf("could not set up network %s: %w", v.On(b).Name(), err)
+			return v, fmt.Errorf("could not set up network %s: %w", v.ForBridge(b).Name(), err)
 		}
 		s := v.newBridge(b, subnet)
 		used = append(slices.Clip(used), usedSubnet{subnet, "network " + s.Name})
@@ -111,7 +111,7 @@ func (v stackView) withPlannedBridges(ctx context.Context, used usedSubnets) (st
 
 // newBridge returns the initial state of a bridge, or of an OVN overlay if the stack has an uplink.
 func (v stackView) newBridge(b Bridge, subnet netip.Prefix) bridgeState {
-	n := incus.Network{Name: v.On(b).Name(), Type: "bridge", Config: v.tags()}
+	n := incus.Network{Name: v.ForBridge(b).Name(), Type: "bridge", Config: v.tags()}
 	n.Config["ipv4.address"] = subnet.String()
 	n.Config["ipv4.nat"] = "true"
 	n.Config["ipv6.address"] = "none"

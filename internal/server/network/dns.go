@@ -85,5 +85,5 @@ func (s bridgeState) namesForLink() []string {
 		return nil
 	}
 	isAlias := func(name string) bool { return cmp.Or(s.Names[name], name) != name }
-	return sortedUnion(slices.Collect(maps.Keys(s.LinkedNames())), slices.DeleteFunc(slices.Clone(s.Reserved), isAlias))
+	return sortedUnion(slices.Collect(maps.Keys(s.LinkedNames())), slices.DeleteFunc(slices.Clone(s.ReservedNames), isAlias))
 }

@@ -415,10 +415,10 @@ func TestWhichNetworksGetAHub(t *testing.T) {
 		},
 	} {
 		r := viewOf(c.bridges...).desiredRoster
-		r.assignHubs(roster{"hl-1": {Shared: c.before}})
+		r.assignHubs(roster{"hl-1": {HubNetworks: c.before}})
 		var got []string
 		for _, s := range c.bridges {
-			got = append(got, fmt.Sprint(r[s.Name].Shared))
+			got = append(got, fmt.Sprint(r[s.Name].HubNetworks))
 		}
 		if strings.Join(got, " ") != c.want {
 			t.Errorf("%s: got %s", c.what, got)

@@ -32,16 +32,16 @@ type Access struct {
 	Sealed bool `json:"-"`
 	// Address is the service's ipv4_address, if it has one.
 	Address netip.Addr `json:"address,omitzero"`
-	// Exact means that the service needs the subnet of Bridge.Gateway. Otherwise, a free subnet is used if that one is taken.
-	Exact bool `json:"exact,omitempty"`
+	// NeedsItsSubnet means that the service needs the subnet of Bridge.Gateway. Otherwise, a free subnet is used if that one is taken.
+	NeedsItsSubnet bool `json:"exact,omitempty"`
 
-	// Addressed gives each replica a fixed address, so that DNS and firewall rules don't depend on its instance or node. The remaining fields require
+	// HasFixedAddress gives each replica a fixed address, so that DNS and firewall rules don't depend on its instance or node. The remaining fields require
 	// Addressed.
-	Addressed bool `json:"addressed,omitempty"`
-	Pooled    bool `json:"pooled,omitempty"` // the service's names resolve to all replicas that are serving
-	Spare     bool `json:"spare,omitempty"`  // each replica has a second address, for a new instance that runs alongside the old one
-	Spans     bool `json:"spans,omitempty"`  // the service is reachable from all nodes, through a tunnel
-	Plain     bool `json:"plain,omitempty"`  // the tunnel is not encrypted
+	HasFixedAddress bool `json:"addressed,omitempty"`
+	HasPooledNames  bool `json:"pooled,omitempty"` // the service's names resolve to all replicas that are serving
+	HasSpareAddress bool `json:"spare,omitempty"`  // each replica has a second address, for a new instance that runs alongside the old one
+	SpansNodes      bool `json:"spans,omitempty"`  // the service is reachable from all nodes, through a tunnel
+	IsUnencrypted   bool `json:"plain,omitempty"`  // the tunnel is not encrypted
 }
 
 // Member is a service on its bridge.
@@ -51,9 +51,9 @@ type Member struct {
 	// Names maps each DNS name of the service to an instance name. With Access.Pooled, each name maps to itself.
 	Names map[string]string
 	// Replicas maps the name of each replica that needs a fixed address to the current address of its instance, or to the zero value.
-	Replicas map[string]netip.Addr
-	Reserved []string // the names that future replicas may get, which DNS is prepared for in advance
-	PerNode  bool     // there is one replica per node, named after the node
+	Replicas      map[string]netip.Addr
+	ReservedNames []string // the names that future replicas may get, which DNS is prepared for in advance
+	PerNode       bool     // there is one replica per node, named after the node
 	Access
 }
 

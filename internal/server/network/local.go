@@ -22,7 +22,7 @@ func (b BridgeCopy) MaySpan() bool {
 	if !b.Managed || b.Type != "bridge" || b.Config["bridge.driver"] == "openvswitch" || isHidden {
 		return true
 	}
-	if b.Config[app.KeyNetwork] != "" || Spans(b.Network) || b.Config["bridge.external_interfaces"] != "" {
+	if b.Config[app.KeyNetwork] != "" || SpansNodes(b.Network) || b.Config["bridge.external_interfaces"] != "" {
 		return true
 	}
 

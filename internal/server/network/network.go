@@ -59,8 +59,8 @@ type Network struct {
 	Bridge
 }
 
-// On returns the Network for bridge b of the same stack.
-func (n Network) On(b Bridge) Network {
+// ForBridge returns the Network for bridge b of the same stack.
+func (n Network) ForBridge(b Bridge) Network {
 	n.Bridge = b
 	return n
 }
@@ -95,7 +95,7 @@ var hashSuffix = regexp.MustCompile(`-[0-9a-f]{6}$`)
 func (n Network) hasOwnNamePattern(name string) bool {
 	stem := func(name string) string { return hashSuffix.ReplaceAllString(name, "") }
 	anyBridge := Bridge{Generation: 1} // the names of all non-zero Bridges differ only in their hashes
-	return name == n.On(Bridge{}).Name() || stem(name) == stem(n.On(anyBridge).Name())
+	return name == n.ForBridge(Bridge{}).Name() || stem(name) == stem(n.ForBridge(anyBridge).Name())
 }
 
 // Subnet returns the subnet of an OVN overlay. The overlay's router hides this subnet from the outside, so it only has to differ from the subnets

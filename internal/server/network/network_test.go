@@ -34,7 +34,7 @@ func TestServicesKeepTheirBridgesUnlessOneMustMove(t *testing.T) {
 
 func TestNamesOfBridgesNeverChange(t *testing.T) {
 	n := Network{Project: "default", Owner: "paperless"}
-	got := n.Name() + " " + n.On(Bridge{Generation: 1}).Name() + " " + n.On(Bridge{2, 1, netip.MustParsePrefix("172.30.5.1/24")}).Name()
+	got := n.Name() + " " + n.ForBridge(Bridge{Generation: 1}).Name() + " " + n.ForBridge(Bridge{2, 1, netip.MustParsePrefix("172.30.5.1/24")}).Name()
 	if want := "paperles-e029bb hl-paper-4d9c98 hl-paper-774d70"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

@@ -26,12 +26,12 @@ type roster map[string]rosterEntry
 
 // rosterEntry describes a bridge to other stacks. It is empty for a bridge that can't be a peer. Its JSON names are part of app.Format.
 type rosterEntry struct {
-	Stack      string              `json:"stack,omitempty"`
-	Generation int                 `json:"generation,omitempty"`
-	Gateway    netip.Prefix        `json:"gateway,omitzero"`
-	Networks   map[string][]string `json:"networks,omitempty"` // the bridge's DNS names on each of its Compose networks
-	Internal   bool                `json:"internal,omitempty"`
-	Shared     []string            `json:"shared,omitempty"` // the subset of Networks that its hub serves; empty if it uses no hub
+	Stack       string              `json:"stack,omitempty"`
+	Generation  int                 `json:"generation,omitempty"`
+	Gateway     netip.Prefix        `json:"gateway,omitzero"`
+	Networks    map[string][]string `json:"networks,omitempty"` // the bridge's DNS names on each of its Compose networks
+	Internal    bool                `json:"internal,omitempty"`
+	HubNetworks []string            `json:"shared,omitempty"` // the subset of Networks that its hub serves; empty if it uses no hub
 
 	isLegacy bool // the bridge was last written by a release without hubs; not stored
 }
@@ -48,7 +48,7 @@ func newRosterEntry(project string, s bridgeState) rosterEntry {
 	}
 }
 
-func (e rosterEntry) hub(project string) hub { return hub{project, e.Shared, e.Internal} }
+func (e rosterEntry) hub(project string) hub { return hub{project, e.HubNetworks, e.Internal} }
 
 // bridges converts the entries to bridgeStates, filling in only the fields that peers need.
 func (r roster) bridges() (all []bridgeState) {
@@ -64,7 +64,7 @@ func (r roster) bridges() (all []bridgeState) {
 func (r roster) assignHubs(before roster) {
 	isShared := r.sharedNetworks(before)
 	for name, e := range r {
-		e.Shared = slices.DeleteFunc(slices.Sorted(maps.Keys(e.Networks)), func(network string) bool { return !isShared[network] })
+		e.HubNetworks = slices.DeleteFunc(slices.Sorted(maps.Keys(e.Networks)), func(network string) bool { return !isShared[network] })
 		r[name] = e
 	}
 }
@@ -75,7 +75,7 @@ func (r roster) assignHubs(before roster) {
 func (r roster) sharedNetworks(before roster) map[string]bool {
 	isShared := map[string]bool{}
 	for _, e := range before {
-		for _, network := range e.Shared {
+		for _, network := range e.HubNetworks {
 			isShared[network] = true
 		}
 	}
@@ -123,7 +123,7 @@ func (r roster) where(matches func(rosterEntry) bool) roster {
 // encode returns the value for keyRoster, or "" if the project needs no roster. It leaves out legacy bridges without a hub, because an earlier
 // release may still change them without updating the roster.
 func (r roster) encode() string {
-	kept := r.where(func(e rosterEntry) bool { return !e.isLegacy || len(e.Shared) > 0 })
+	kept := r.where(func(e rosterEntry) bool { return !e.isLegacy || len(e.HubNetworks) > 0 })
 	if len(kept.where(func(e rosterEntry) bool { return e.Stack != "" })) == 0 {
 		return ""
 	}

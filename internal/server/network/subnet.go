@@ -128,7 +128,7 @@ func (n Network) freeSubnet(used usedSubnets) (netip.Prefix, error) {
 
 // needsExactSubnet reports whether a service on bridge b needs the subnet that the user chose, so that no other subnet can replace it.
 func (l Layout) needsExactSubnet(b Bridge) bool {
-	return slices.ContainsFunc(l, func(m Member) bool { return m.Bridge == b && m.Exact })
+	return slices.ContainsFunc(l, func(m Member) bool { return m.Bridge == b && m.NeedsItsSubnet })
 }
 
 // allowsOnlyOVN reports whether a project has its own networks. Incus allows no bridges in such a project.
@@ -142,7 +142,7 @@ const subnetAdvice = "The argument subnet chooses another one"
 // subnet that a service needs. A requested subnet that is in use only yields a message in conflicts, because the same apply may free it first.
 func (n Network) Check(ctx context.Context, server Incus, l Layout) (conflicts []string, err error) {
 	for _, b := range l.Bridges() {
-		switch current, err := server.GetNetwork(ctx, n.On(b).Name()); {
+		switch current, err := server.GetNetwork(ctx, n.ForBridge(b).Name()); {
 		case err == nil && l.needsExactSubnet(b) && gatewayOf(*current).IsValid() && gatewayOf(*current) != b.Gateway:
 			// The requested subnet was in use when the bridge was created, so the bridge got another one.
 			return nil, fmt.Errorf("%w: bridge %s has got %s, because %s was in use. To get that subnet, destroy the stack, which keeps its volumes, "+

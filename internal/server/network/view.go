@@ -117,7 +117,7 @@ func (n Network) readView(ctx context.Context, server Incus, l Layout, options v
 	}
 
 	hasLegacyBridge := slices.ContainsFunc(v.existingBridges, bridgeState.isLegacy)
-	if hasLegacyBridge || slices.ContainsFunc(l, func(m Member) bool { return m.Addressed }) {
+	if hasLegacyBridge || slices.ContainsFunc(l, func(m Member) bool { return m.HasFixedAddress }) {
 		v.nodes, err = fleet.Read(ctx, server)
 		if err != nil {
 			return v, err
@@ -153,7 +153,7 @@ func (v *stackView) classifyBridge(ctx context.Context, current bridgeState, rem
 		return err
 	}
 
-	at := slices.IndexFunc(v.bridgesToCreate, func(b Bridge) bool { return v.On(b).Name() == current.Name })
+	at := slices.IndexFunc(v.bridgesToCreate, func(b Bridge) bool { return v.ForBridge(b).Name() == current.Name })
 	if at < 0 { // the bridge is not in the layout
 		switch v.surplusActionFor(v.instances.Where(current.isAttached), v.layout, removeSurplus) {
 		case deleteBridge:

@@ -28,7 +28,7 @@ func TestWhichNodesNeedALink(t *testing.T) {
 			shared.Nodes = map[string]network.LinkNode{"m1": {}, "m2": {}, "m3": {}}
 		}
 		if strings.Contains(c.has, "names") {
-			bridge.Pools = map[string]string{"web": "shop-web"}
+			bridge.PooledNames = map[string]string{"web": "shop-web"}
 		}
 		var sites []*linkCandidate
 		for _, name := range []string{"m1", "m2", "m3", "joined"} {

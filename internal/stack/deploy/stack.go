@@ -58,7 +58,7 @@ func connect(ctx context.Context, e *rollout.Engine, n network.Network, l networ
 
 // hasAddresses reports whether the stack has fixed addresses before or after the apply.
 func (s Stack) hasAddresses() bool {
-	return slices.ContainsFunc(slices.Concat(s.Layout, s.Former), func(m network.Member) bool { return m.Addressed })
+	return slices.ContainsFunc(slices.Concat(s.Layout, s.Former), func(m network.Member) bool { return m.HasFixedAddress })
 }
 
 // Connect prepares the network for the rollout, during which both the old and the new instances must be able to run. It returns a copy of the stack whose
@@ -110,7 +110,7 @@ func applyFinalLayout(ctx context.Context, e *rollout.Engine, n network.Network,
 
 	// A link's tag app.KeyLink holds the name of its bridge.
 	stays := func(raw incus.Instance) bool {
-		return slices.ContainsFunc(l.Bridges(), func(b network.Bridge) bool { return n.On(b).Name() == raw.Config[app.KeyLink] })
+		return slices.ContainsFunc(l.Bridges(), func(b network.Bridge) bool { return n.ForBridge(b).Name() == raw.Config[app.KeyLink] })
 	}
 	if err := links.Delete(ctx, e, slices.DeleteFunc(links.Of(project, n.Owner), stays)); err != nil {
 		return err

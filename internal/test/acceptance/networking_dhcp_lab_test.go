@@ -15,7 +15,7 @@ import (
 func TestOfficialStackWithoutAddressesNamesTheFirewall(t *testing.T) {
 	s := newStage(t)
 	run := s.cli()
-	bridge := network.Network{Project: s.project, Owner: "shop"}.On(network.Bridge{Generation: 1}).Name()
+	bridge := network.Network{Project: s.project, Owner: "shop"}.ForBridge(network.Bridge{Generation: 1}).Name()
 	closed := fmt.Sprintf("nft flush table inet filter; nft add rule inet filter input iifname %s drop", bridge)
 	changeServer(t, `nft add table inet filter
 		for hook in input forward; do nft "add chain inet filter $hook { type filter hook $hook priority 0; }"; done

@@ -156,7 +156,7 @@ func TestOfficialStack(t *testing.T) {
 	run.apply("")
 	intact("2")
 	run.destroy()
-	own := network.Network{Project: s.project, Owner: "shop"}.On(network.Bridge{Generation: 1}).Name() // the lists also have those of other tests
+	own := network.Network{Project: s.project, Owner: "shop"}.ForBridge(network.Bridge{Generation: 1}).Name() // the lists also have those of other tests
 	if networks := s.incus("network", "list", "--format", "csv") + s.incus("network", "acl", "list", "--format", "csv"); strings.Contains(networks, own) {
 		t.Errorf("left: %s", networks)
 	}
@@ -265,7 +265,7 @@ func TestOfficialStackIsRepairedImportedAndReturns(t *testing.T) {
 	s.inside("shop-web", "echo b >>/db/rows")
 
 	s.incus("delete", "--force", "shop-db")
-	s.incus("network", "unset", network.Network{Project: s.project, Owner: "shop"}.On(network.Bridge{Generation: 1}).Name(), "raw.dnsmasq")
+	s.incus("network", "unset", network.Network{Project: s.project, Owner: "shop"}.ForBridge(network.Bridge{Generation: 1}).Name(), "raw.dnsmasq")
 	run.apply("")
 	has("a\nb\n2")
 
