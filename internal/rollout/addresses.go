@@ -89,7 +89,7 @@ func reserveAddresses(ctx context.Context, r *run) (map[string]netip.Addr, error
 // instance uses. A locked App may be about to create that instance.
 func idleOwners(ctx context.Context, r *run, table addresses.Allocations) ([]string, error) {
 	idle := []string{r.appName}
-	ownersOfUnused := table.Unseen(table.Observe(r.seen.Project.Instances))
+	ownersOfUnused := table.UnseenHolders(table.Observe(r.seen.Project.Instances))
 	for _, name := range ownersOfUnused {
 		lockHolder, err := r.LockStatus(ctx, name)
 		if err != nil {

@@ -131,7 +131,7 @@ func (c PlannedChange) addressProblems(ctx context.Context) ([]inventory.Problem
 	}
 
 	inUse := table.Observe(c.Seen.Project.Instances)
-	appsWithUnusedAddresses := table.Unseen(inUse)
+	appsWithUnusedAddresses := table.UnseenHolders(inUse)
 	if _, err = AllocateAddresses(c, table, inUse, appsWithUnusedAddresses); err == nil {
 		return nil, nil
 	}

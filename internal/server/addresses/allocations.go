@@ -24,13 +24,13 @@ type Allocations struct {
 
 // IsDataInUse holds the addresses that instances actually have, as found by Observe.
 type InUse struct {
-	Holders map[netip.Addr]string // the App that uses each address, or the name of an unmanaged instance
-	Hidden  map[string]string     // maps each instance on an offline node, whose addresses are unknown, to that node
+	Holders       map[netip.Addr]string // the App that uses each address, or the name of an unmanaged instance
+	NodeOfOffline map[string]string     // maps each instance on an offline node, whose addresses are unknown, to that node
 }
 
 // offlineNodes returns the offline nodes that have an instance whose name, followed by a dash, starts with prefix.
 func (u InUse) offlineNodes(prefix string) (nodes []string) {
-	for name, node := range u.Hidden {
+	for name, node := range u.NodeOfOffline {
 		if strings.HasPrefix(name+"-", prefix) {
 			nodes = append(nodes, node)
 		}
@@ -38,8 +38,8 @@ func (u InUse) offlineNodes(prefix string) (nodes []string) {
 	return slices.Compact(slices.Sorted(slices.Values(nodes)))
 }
 
-// Unseen returns the holders of the allocated addresses that no visible instance uses.
-func (a Allocations) Unseen(inUse InUse) (holders []string) {
+// UnseenHolders returns the holders of the allocated addresses that no visible instance uses.
+func (a Allocations) UnseenHolders(inUse InUse) (holders []string) {
 	for address, holder := range a.Holders {
 		if inUse.Holders[address] == "" {
 			holders = append(holders, holder)
@@ -55,7 +55,7 @@ func (a Allocations) Unseen(inUse InUse) (holders []string) {
 func (a Allocations) Reconcile(inUse InUse, idle []string) Allocations {
 	holders := map[netip.Addr]string{}
 	for address, holder := range a.Holders {
-		if len(inUse.Hidden) > 0 || !slices.Contains(idle, holder) {
+		if len(inUse.NodeOfOffline) > 0 || !slices.Contains(idle, holder) {
 			holders[address] = holder
 		}
 	}
@@ -84,7 +84,7 @@ func (a *Allocations) Allocate(app string, count int, inUse InUse) ([]netip.Addr
 }
 
 func adviceIfFull(inUse InUse) string {
-	if len(inUse.Hidden) > 0 {
+	if len(inUse.NodeOfOffline) > 0 {
 		const anyInstance = "" // every name has this prefix
 		return fmt.Sprintf("No address becomes free while a node is offline. Bring %s back, or remove it from the cluster",
 			inventory.Joined(inUse.offlineNodes(anyInstance)))
@@ -101,7 +101,7 @@ func (a *Allocations) Claim(app string, address netip.Addr, inUse InUse, idle []
 	pool, holder := a.Subnet.Pool(), a.Holders[address]
 	if !slices.Contains(pool, address) {
 		return inventory.Refusal("ipv4.address %s is not in the pool of network %s. Choose an address in %s, or remove the key",
-			address, a.Network, Span(pool)).Err
+			address, a.Network, FormatRange(pool)).Err
 	}
 
 	isLeftOver := inUse.Holders[address] == "" && slices.Contains(idle, holder)

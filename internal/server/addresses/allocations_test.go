@@ -47,7 +47,7 @@ func TestWhichAddressesBecomeFree(t *testing.T) {
 	} {
 		l := Allocations{Subnet: small, Holders: holders(c.ledger)}
 		seen := InUse{holders(c.seen), hidden(c.hidden)}
-		if got := strings.Join(l.Unseen(seen), " "); got != c.unseen {
+		if got := strings.Join(l.UnseenHolders(seen), " "); got != c.unseen {
 			t.Errorf("%s: the unseen holders are %q, want %q", c.what, got, c.unseen)
 		}
 		if got := l.Reconcile(seen, strings.Fields(c.idle)).Holders; !maps.Equal(got, holders(c.want)) {
@@ -70,7 +70,7 @@ func TestWhoGetsWhichAddress(t *testing.T) {
 		{what: "more, with a node offline", ledger: "8=db", hidden: "link", count: 52, want: "Bring m3 back"},
 	} {
 		l := Allocations{Subnet: small, Last: at(c.last), Holders: holders(c.ledger)}
-		given, err := l.Allocate("web", c.count, InUse{Hidden: hidden(c.hidden)})
+		given, err := l.Allocate("web", c.count, InUse{NodeOfOffline: hidden(c.hidden)})
 		if got := fmt.Sprint(given, err); !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %s, want %s", c.what, got, c.want)
 		}
@@ -123,7 +123,7 @@ func TestWhichAddressesInstancesHave(t *testing.T) {
 	seen := Allocations{Network: "site", Subnet: small}.Observe([]incus.Instance{
 		ofApp, with("nas", "parent", "site", 9), suspended, with("link", "network", "site", 2), with("other", "network", "lan", 11), offline,
 	})
-	if !maps.Equal(seen.Holders, holders("8=web 9=nas 10=db")) || !maps.Equal(seen.Hidden, hidden("far")) {
+	if !maps.Equal(seen.Holders, holders("8=web 9=nas 10=db")) || !maps.Equal(seen.NodeOfOffline, hidden("far")) {
 		t.Errorf("the instances show %+v", seen)
 	}
 }

@@ -14,11 +14,11 @@ import (
 // Observe returns the addresses of the network's pool that are configured on the given instances. It also records the instances on offline nodes,
 // whose addresses are unknown.
 func (a Allocations) Observe(instances []incus.Instance) InUse {
-	inUse := InUse{Holders: map[netip.Addr]string{}, Hidden: map[string]string{}}
+	inUse := InUse{Holders: map[netip.Addr]string{}, NodeOfOffline: map[string]string{}}
 	pool := a.Subnet.Pool()
 	for _, raw := range instances {
 		if raw.Unreachable() {
-			inUse.Hidden[raw.Name] = raw.Location
+			inUse.NodeOfOffline[raw.Name] = raw.Location
 		}
 
 		for _, device := range devicesOf(raw) {

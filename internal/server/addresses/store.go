@@ -31,8 +31,8 @@ type Writer interface {
 // ProfileName returns the name of the profile that stores a network's allocation table.
 func ProfileName(network string) string { return "homelabops-network-" + network }
 
-// In returns the allocation table stored in a profile, or nil if the profile contains no valid table.
-func In(profile incus.Profile) *Allocations {
+// FromProfile returns the allocation table stored in a profile, or nil if the profile contains no valid table.
+func FromProfile(profile incus.Profile) *Allocations {
 	var table Allocations
 	if json.Unmarshal([]byte(profile.Config[keyAllocations]), &table) != nil {
 		return nil
@@ -53,7 +53,7 @@ func Read(ctx context.Context, server Reader, network string) (*Allocations, err
 	if err != nil {
 		return nil, fmt.Errorf("could not read the addresses of network %s: %w", network, err)
 	}
-	return In(*profile), app.CheckFormatTag("profile "+profile.Name, profile.Config)
+	return FromProfile(*profile), app.CheckFormatTag("profile "+profile.Name, profile.Config)
 }
 
 // Find returns the allocation table from which the Apps of a project get their addresses on a network, or nil if the network is not a

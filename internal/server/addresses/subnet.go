@@ -52,11 +52,11 @@ func (s Subnet) Pool() []netip.Addr {
 	return all[len(all)/8 : len(all)-len(all)/16]
 }
 
-// Dynamic returns the addresses that DHCP gives to instances without an allocated address. Traffic for these addresses stays on its node.
-func (s Subnet) Dynamic() []netip.Addr {
+// DHCPAddresses returns the addresses that DHCP gives to instances without an allocated address. Traffic for these addresses stays on its node.
+func (s Subnet) DHCPAddresses() []netip.Addr {
 	all := s.allAddresses()
 	return all[len(all)-len(all)/16 : len(all)-1]
 }
 
-// Span formats a sorted, non-empty list of addresses as an Incus range, "FIRST-LAST".
-func Span(all []netip.Addr) string { return fmt.Sprintf("%s-%s", all[0], all[len(all)-1]) }
+// FormatRange formats a sorted, non-empty list of addresses as an Incus range, "FIRST-LAST".
+func FormatRange(all []netip.Addr) string { return fmt.Sprintf("%s-%s", all[0], all[len(all)-1]) }

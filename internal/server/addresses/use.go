@@ -31,12 +31,12 @@ func ReadUses(ctx context.Context, server *incus.Client, instances []incus.Insta
 	}
 
 	for _, profile := range profiles {
-		table := In(profile)
+		table := FromProfile(profile)
 		if table == nil || table.Project != cmp.Or(server.Project(), "default") {
 			continue
 		}
 		inUse := table.Observe(instances)
-		current := table.Reconcile(inUse, table.Unseen(inUse)) // drops the allocations that no instance uses, in memory only
+		current := table.Reconcile(inUse, table.UnseenHolders(inUse)) // drops the allocations that no instance uses, in memory only
 		all = append(all, Use{table.Network, table.Subnet, len(current.Holders), len(table.Subnet.Pool())})
 	}
 	return all, nil

@@ -151,7 +151,7 @@ const linkMAC = "02:68:6c:00:00:02"
 func (a ForApps) desiredConfig(ctx context.Context, server Incus, nodes fleet.Fleet, previous *Link) (map[string]string, error) {
 	config := map[string]string{
 		app.KeyFormat: app.FormatTag, app.KeyProject: a.Project, app.KeyNetwork: a.Name,
-		"ipv4.address": a.Subnet.Gateway().String(), "ipv4.dhcp.ranges": addresses.Span(a.Subnet.Dynamic()),
+		"ipv4.address": a.Subnet.Gateway().String(), "ipv4.dhcp.ranges": addresses.FormatRange(a.Subnet.DHCPAddresses()),
 		// Leases are short, because a node keeps the lease of an instance that has moved away, and keeps resolving its name.
 		"ipv4.dhcp.expiry": "15m",
 	}
@@ -172,7 +172,7 @@ func (a ForApps) desiredConfig(ctx context.Context, server Incus, nodes fleet.Fl
 // addTunnel gives link a port and a tunnel end on each node. The ends get addresses outside the ranges for instances.
 func (a ForApps) addTunnel(ctx context.Context, server Incus, nodes fleet.Fleet, link, previous *Link) error {
 	bridge := incus.Network{Name: a.Name, Config: map[string]string{"ipv4.address": a.Subnet.Gateway().String()}}
-	used := slices.Concat([]netip.Addr{link.Address}, a.Subnet.Pool(), a.Subnet.Dynamic())
+	used := slices.Concat([]netip.Addr{link.Address}, a.Subnet.Pool(), a.Subnet.DHCPAddresses())
 	for _, node := range nodes.Nodes {
 		used = append(used, previous.Nodes[node.Name].LinkAddress)
 	}

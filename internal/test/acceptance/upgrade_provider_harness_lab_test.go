@@ -167,7 +167,7 @@ func (u *upgrade) read() recording.Stored {
 		r.Backups = u.readBackups()
 	}
 	r.Rosters = u.readProfiles(u.project, func(p incus.Profile) bool { return p.Config[app.TagPrefix+"bridges"] != "" })
-	r.Ledgers = u.readProfiles(u.project, func(p incus.Profile) bool { return addresses.In(p) != nil })
+	r.Ledgers = u.readProfiles(u.project, func(p incus.Profile) bool { return addresses.FromProfile(p) != nil })
 	r.Histories = u.readHistories()
 	if u.cluster != nil {
 		u.query("/1.0/cluster/members", &r.Members)
