@@ -134,7 +134,7 @@ func (r *run) rejectedTag(rep *replica) string {
 
 	switch {
 	case last.Is(r.image.Fingerprint, r.image.Digest):
-		return last.Rejected // the build stays the same, so an earlier rejection still applies
+		return last.RejectedDigest // the build stays the same, so an earlier rejection still applies
 	case r.plan.RestorePoint != "" && r.want.FollowTag: // the App updates to its tag's newest build, which may be the one that the user is leaving
 		return last.Digest
 	}

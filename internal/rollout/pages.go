@@ -45,7 +45,7 @@ func (e *Engine) pageSettingsOf(a Planned) page.Settings {
 	}
 
 	settings.Proxy = a.Want.Proxy()
-	settings.Named = a.Want.NamedPorts() // the ports that the configuration exposes, or routes clients to
+	settings.Named = a.Want.ConfiguredPorts() // the ports that the configuration exposes, or routes clients to
 	for _, site := range e.sitesOf(a.Seen) {
 		settings.Host = cmp.Or(settings.Host, site.Host)
 		settings.Named.TCP = append(settings.Named.TCP, site.Port)

@@ -80,7 +80,7 @@ func (r *run) prepare(ctx context.Context) error {
 // findClusterData finds the existing volumes with which a new cluster starts: those of a restore point, or those left by an earlier cluster of the App.
 func (r *run) findClusterData(ctx context.Context) error {
 	switch {
-	case r.plan.Reforms(): // a new cluster replaces the current one, on the data of a restore point
+	case r.plan.ReplacesCluster(): // a new cluster replaces the current one, on the data of a restore point
 		return r.findVolumesToClone(ctx)
 	case r.plan.Forming: // no instance is in service, so the new instances form the cluster
 		return r.volumes.Adopt(ctx)

@@ -22,7 +22,7 @@ func (e *Engine) CheckNow(ctx context.Context, kind renderer.Renderer, want plan
 		if i := seen.Replicas[key].Active; i != nil {
 			pages := recordedPages(i)
 			// Of the ports that were recorded as open, require those that the configuration names. Earlier releases of the provider recorded no ports.
-			pages = pages.Requiring(want.NamedPorts(), pages.Required())
+			pages = pages.Requiring(want.ConfiguredPorts(), pages.Required())
 			target := &health.Monitored{Name: i.Name, App: want.AppOf(key), Started: true, Seen: i, BaselinePages: pages}
 			checked = checker.HasRealCheck(target) || target.BaselinePages.HaveRequirements()
 

@@ -97,7 +97,7 @@ func strategyOf(g *group) strategy {
 	switch first := g.runs[0]; {
 	case first.plan.Strategy == plan.MajorUpgrade:
 		return majorUpgrade
-	case first.plan.Reforms():
+	case first.plan.ReplacesCluster():
 		return reform
 	case !g.isJoint():
 		return byReplica

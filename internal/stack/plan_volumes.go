@@ -59,7 +59,7 @@ func (k volumeKeys) withFolders(h plan.History) volumeKeys {
 	kept := map[string]volume.Stored{}
 	for _, folder := range h.SharedPaths() {
 		var v volume.Stored
-		v.Config = map[string]string{app.KeyDockerName: h.Folders[path.Base(folder)].Named}
+		v.Config = map[string]string{app.KeyDockerName: h.Folders[path.Base(folder)].DockerName}
 		kept[k.volumeOf(folder)] = v
 	}
 	return k.withUnmounted(kept)

@@ -80,8 +80,8 @@ func (f facts) expectedDataIn(folder string, remounts []remount) dataloss.Start 
 
 	history := f.deployed.dataHistory.History
 	last := history.Folders[path.Base(folder)]
-	s.WasMarked = s.WasUsed && last.Path == folder               // the stack has written its mark to this folder
-	s.WasLeft = !s.WasUsed && slices.Contains(last.Left, folder) // the stack once used this folder, and then moved to another one
+	s.WasMarked = s.WasUsed && last.Path == folder                       // the stack has written its mark to this folder
+	s.WasLeft = !s.WasUsed && slices.Contains(last.EarlierPaths, folder) // the stack once used this folder, and then moved to another one
 	for _, m := range remounts {
 		if !m.to.inSharedStorage || !app.PathIsWithin(m.to.sharedPath(), folder) {
 			continue
@@ -106,7 +106,7 @@ func (f facts) expectedDataIn(folder string, remounts []remount) dataloss.Start 
 // formerFolders returns the folders that the volume used before it moved to folder. It is the value of plan.SharedFolder.Left after the change.
 func (f facts) formerFolders(folder string) []string {
 	name := path.Base(folder)
-	all := append(slices.Clone(f.deployed.dataHistory.History.Folders[name].Left), f.lastSharedFolders()[name])
+	all := append(slices.Clone(f.deployed.dataHistory.History.Folders[name].EarlierPaths), f.lastSharedFolders()[name])
 	return slices.DeleteFunc(sortedUnique(all), func(other string) bool { return other == "" || other == folder })
 }
 

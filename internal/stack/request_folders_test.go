@@ -37,7 +37,7 @@ func TestWhatAnApplyExpectsOfASharedFolder(t *testing.T) {
 		{"a new folder", nil, nil, dataloss.Start{Mark: first}},
 		{"its own", history{"uploads": {Path: folder, Mark: "a-2"}}, nil, dataloss.Start{Mark: second, WasUsed: true, WasMarked: true}},
 		{"another export", history{"uploads": {Path: elsewhere, Mark: "a-2"}}, nil, dataloss.Start{Mark: second}},
-		{"a return to one", history{"uploads": {Path: elsewhere, Mark: "a-2", Left: []string{folder}}}, nil, dataloss.Start{Mark: second, WasLeft: true}},
+		{"a return to one", history{"uploads": {Path: elsewhere, Mark: "a-2", EarlierPaths: []string{folder}}}, nil, dataloss.Start{Mark: second, WasLeft: true}},
 		{"a new key", history{"media": {Path: former, Mark: "a-2"}}, renamed, dataloss.Start{Mark: second, GetsCopy: true, CopyIsMarked: true}},
 		{"a copy of a local volume", history{"media": {Path: former, Mark: "a-2"}}, []remount{{from: inFolder(former), to: inSharedStorage(folder)}},
 			dataloss.Start{Mark: first, GetsCopy: true}},
@@ -64,7 +64,7 @@ func TestWhatRunsCountsMoreThanTheHistory(t *testing.T) {
 		mounted string
 		want    dataloss.Start
 	}{
-		{"a killed apply has returned to it", plan.SharedFolder{Path: "/nas/uploads", Left: []string{folder}}, folder, dataloss.Start{WasUsed: true}},
+		{"a killed apply has returned to it", plan.SharedFolder{Path: "/nas/uploads", EarlierPaths: []string{folder}}, folder, dataloss.Start{WasUsed: true}},
 		{"a killed apply has left it", plan.SharedFolder{Path: folder}, "/nas/uploads", dataloss.Start{}},
 	} {
 		f := facts{builder: sharingBlueprint("uploads")}

@@ -145,7 +145,7 @@ func (t *trial) request(want plan.Request, host toolbox.Host) plan.Request {
 	sandboxed.Watch.Timing = want.Watch.Timing
 	sandboxed.Start.IsSandboxed = true
 	sandboxed.Page.Proxy = want.Proxy()
-	sandboxed.Page.Named = want.NamedPorts()
+	sandboxed.Page.Named = want.ConfiguredPorts()
 	// The page check compares the App's web pages with the live App's. No reverse proxy has a host name for the sandbox, so use the live host name.
 	for _, p := range want.Start.Pages {
 		sandboxed.Page.Host = cmp.Or(sandboxed.Page.Host, p.Host)

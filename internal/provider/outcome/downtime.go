@@ -27,7 +27,7 @@ func Downtime(noun string, p plan.Plan, estimate *preflight.Estimate) app.Warnin
 	}
 	if estimate != nil {
 		duration, expected = estimate.Summary(), " "+estimate.String()
-	} else if p.TakesPoint() {
+	} else if p.TakesRestorePoint() {
 		reason += ". This time excludes snapshots of volumes, which in some pools take longer with more data"
 	}
 	text := app.UnlessReplaced + fmt.Sprintf("the update causes downtime%s.%s", reason, expected)

@@ -143,7 +143,7 @@ func (o *opened) Record(ctx context.Context, report operation.Report) (saved any
 
 // noteReturn rejects the build that a return to a restore point has left. Otherwise the next plan would follow the tag again.
 func (o *opened) noteReturn(result rollout.Result) {
-	if o.state == nil || result.Plan.RestorePoint == "" || result.Plan.Reforms() {
+	if o.state == nil || result.Plan.RestorePoint == "" || result.Plan.ReplacesCluster() {
 		return
 	}
 	if left := o.state.Shared().ImageDigest.ValueString(); left != "" {

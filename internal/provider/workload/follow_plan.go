@@ -44,7 +44,7 @@ func (p *Planning) decideImage(c *Common) {
 	switch {
 	case !restores:
 		build = p.followTag(build)
-	case p.Plan.Reforms(): // a cluster that is formed again from a restore point keeps its build
+	case p.Plan.ReplacesCluster(): // a cluster that is formed again from a restore point keeps its build
 		p.planRolloutForDigest(build.Digest)
 	default: // the apply takes the build from the restore point
 		return

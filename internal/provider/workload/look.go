@@ -116,7 +116,7 @@ func (p *Planning) unreached(ctx context.Context) app.Warnings {
 
 // estimate returns the expected downtime. It returns nil if there is none, or after an error, which look then reports.
 func (p *Planning) estimate(ctx context.Context) *preflight.Estimate {
-	if p.Plan.Downtime == "" || p.Plan.Reforms() || !p.Connection.Known() { // a new cluster is healthy before the old one stops
+	if p.Plan.Downtime == "" || p.Plan.ReplacesCluster() || !p.Connection.Known() { // a new cluster is healthy before the old one stops
 		return nil
 	}
 	now, err := p.Connection.Reader.Observe(ctx, p.Draft.Want.App.Name, p.seen)

@@ -235,7 +235,7 @@ func (p *Planning) fill(next Model) {
 func (p *Planning) planDrill(next *Common) {
 	prior := p.State.Shared()
 	outdates := p.ReplacesInstance() && (p.Plan.RestorePoint != "" || p.Plan.Strategy == plan.MajorUpgrade || !next.Image.Equal(prior.Image))
-	next.PlanDrill(prior.Protection, outdates || (p.Plan != nil && (p.Plan.Has(plan.Start) || p.Plan.Reforms())))
+	next.PlanDrill(prior.Protection, outdates || (p.Plan != nil && (p.Plan.Has(plan.Start) || p.Plan.ReplacesCluster())))
 	p.backup = next.Protection
 	if p.Plan == nil && !next.Drill.IsNull() {
 		next.Drill = types.StringUnknown()

@@ -94,7 +94,7 @@ func (m *Cluster) clusterView(a inventory.App, key, name string) renderer.Cluste
 	c := renderer.Cluster{App: m.Want.AppOf(key), Self: renderer.Peer{Replica: key}, Forming: m.Plan.Forming, Machine: m.Instances, Prober: m.Prober}
 	// The replicas are the configured ones and, unless the whole cluster is replaced, those in Terraform's state.
 	c.Replicas = slices.Collect(maps.Keys(m.Plan.Rendered))
-	if !m.Plan.Reforms() {
+	if !m.Plan.ReplacesCluster() {
 		c.Replicas = slices.AppendSeq(c.Replicas, maps.Keys(m.Want.Prior.Generations))
 	}
 
@@ -102,7 +102,7 @@ func (m *Cluster) clusterView(a inventory.App, key, name string) renderer.Cluste
 		replica := a.Replicas[key]
 		for _, i := range replica.Instances() {
 			// If the plan replaces the cluster as a whole, hide the old instances, so that the old and the new cluster never connect.
-			if m.Plan.Reforms() && i.Tags.Generation < m.Plan.Tasks[0].Generation {
+			if m.Plan.ReplacesCluster() && i.Tags.Generation < m.Plan.Tasks[0].Generation {
 				continue
 			}
 			p := newPeer(key, i)

@@ -42,7 +42,7 @@ func (m *Cluster) downMembers() (all []string) {
 func (m *Cluster) RecoveryWarnings(ctx context.Context) []inventory.Problem {
 	const title = "Cluster members are down"
 	recoverer, ok := m.Type.(renderer.Recoverer)
-	allMembersDeleted := m.Plan.Forming && !m.Plan.Reforms() && len(m.Want.Prior.Generations) > 0
+	allMembersDeleted := m.Plan.Forming && !m.Plan.ReplacesCluster() && len(m.Want.Prior.Generations) > 0
 	if ok && allMembersDeleted {
 		return []inventory.Problem{{WarningTitle: title, Err: errors.New("all members were deleted. The apply creates a new cluster. " +
 			"The cluster starts empty unless the App's volumes or an upstream still have the data")}}

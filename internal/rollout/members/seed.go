@@ -43,7 +43,7 @@ func (m *Cluster) bootstrap(ctx context.Context, c renderer.Cluster, deadline ti
 // hold the latest data. The error is for a failure to list the volumes.
 func (m *Cluster) VolumeProblems(ctx context.Context) ([]inventory.Problem, error) {
 	_, isSeeder := m.Type.(renderer.Seeder)
-	isNewCluster := m.Plan.Forming && !m.Plan.Reforms()
+	isNewCluster := m.Plan.Forming && !m.Plan.ReplacesCluster()
 	if !isSeeder || !isNewCluster || len(m.Want.App.Volumes) == 0 {
 		return nil, nil
 	}

@@ -12,8 +12,8 @@ import (
 // data would overwrite it. Instead, a new cluster is formed from the restore point while the old cluster still serves. Traffic then switches to the
 // new cluster, and the volumes of the old cluster are kept as a restore point.
 
-// Reforms reports whether the plan replaces a whole cluster with a new one that is formed from a restore point.
-func (p Plan) Reforms() bool { return len(p.Former) > 0 }
+// ReplacesCluster reports whether the plan replaces a whole cluster with a new one that is formed from a restore point.
+func (p Plan) ReplacesCluster() bool { return len(p.Former) > 0 }
 
 // planClusterRestore fills in p with the tasks that form the new cluster, or marks p as Refused if that is not possible now.
 func (p *Plan) planClusterRestore(kind renderer.Renderer, want Request, observed inventory.App) {

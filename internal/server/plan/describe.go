@@ -10,7 +10,7 @@ func (p Plan) Steps() []string {
 	if p.Strategy == MajorUpgrade && p.Downtime != "" {
 		return p.upgradeTexts()
 	}
-	if p.Reforms() {
+	if p.ReplacesCluster() {
 		return p.describeClusterRestore()
 	}
 
@@ -48,9 +48,9 @@ func (p Plan) Steps() []string {
 	return all
 }
 
-// TakesPoint reports whether the update takes a restore point, which records the current images and data. A joint rollout, which stops all
+// TakesRestorePoint reports whether the update takes a restore point, which records the current images and data. A joint rollout, which stops all
 // instances together, always takes one.
-func (p Plan) TakesPoint() bool {
+func (p Plan) TakesRestorePoint() bool {
 	hasVolumes := p.volumes
 	return p.Joint || (hasVolumes && slices.ContainsFunc(p.Tasks, func(t Task) bool { return t.Steps.Has(SnapshotOld) }))
 }

@@ -17,14 +17,14 @@ import (
 
 // Build records the exact image that ran on a workload's data, and how the data was mounted. Its JSON names are part of app.Format.
 type Build struct {
-	Service     string `json:"service,omitempty"` // empty outside a stack
-	Image       string `json:"image,omitempty"`   // the image name as the user wrote it; empty if unknown
-	Fingerprint string `json:"fingerprint"`
-	Digest      string `json:"digest,omitempty"`
-	Version     string `json:"version,omitempty"`
-	Downloaded  bool   `json:"downloaded,omitempty"` // the server downloaded the image for this workload
-	Pages       string `json:"pages,omitempty"`      // the instance's last HTTP responses, which a new instance is compared with
-	Rejected    string `json:"rejected,omitempty"`   // the digest of the image that the user left by going back to a restore point
+	Service        string `json:"service,omitempty"` // empty outside a stack
+	Image          string `json:"image,omitempty"`   // the image name as the user wrote it; empty if unknown
+	Fingerprint    string `json:"fingerprint"`
+	Digest         string `json:"digest,omitempty"`
+	Version        string `json:"version,omitempty"`
+	Downloaded     bool   `json:"downloaded,omitempty"` // the server downloaded the image for this workload
+	Pages          string `json:"pages,omitempty"`      // the instance's last HTTP responses, which a new instance is compared with
+	RejectedDigest string `json:"rejected,omitempty"`   // the digest of the image that the user left by going back to a restore point
 	// Mounts maps the mount path of each writable volume to its source, such as "shop-db" or "shop-db/sub".
 	Mounts map[string]string `json:"mounts,omitempty"`
 	// Shared lists the volumes that are folders in shared storage.
@@ -39,7 +39,7 @@ func BuildOf(i *inventory.Instance, image string) Build {
 	b := Build{
 		Service: i.Config[app.KeyService], Image: image, Fingerprint: i.Tags.Image, Digest: i.Tags.Digest, Version: i.Tags.Version,
 		Downloaded: i.Config[app.KeyDownloaded] != "", Pages: i.Config[app.KeyPages], Mounts: map[string]string{},
-		Shared: settings.SharedVolumes, Rejected: i.Config[app.KeyRejected],
+		Shared: settings.SharedVolumes, RejectedDigest: i.Config[app.KeyRejected],
 	}
 	for name := range i.Mounts {
 		if device := app.DeviceAsWritten(i.OwnDevices[name]); device["path"] != "" && !app.IsTrue(device["readonly"]) {
@@ -72,10 +72,10 @@ type History struct {
 
 // SharedFolder is the last known location of a volume in shared storage. Its JSON names are part of app.Format.
 type SharedFolder struct {
-	Path  string   `json:"path"`
-	Mark  string   `json:"mark"`            // identifies the owner of the folder's data
-	Named string   `json:"named,omitempty"` // the name of the volume in Docker
-	Left  []string `json:"left,omitempty"`  // the volume's earlier folders, which may have no mark
+	Path         string   `json:"path"`
+	Mark         string   `json:"mark"`            // identifies the owner of the folder's data
+	DockerName   string   `json:"named,omitempty"` // the name of the volume in Docker
+	EarlierPaths []string `json:"left,omitempty"`  // the volume's earlier folders, which may have no mark
 }
 
 // WithFolders returns a copy of the history that records the folders that an apply has used.

@@ -16,8 +16,8 @@ import (
 // range, of which the software uses only a part.
 const maxPageRange = 3
 
-// NamedPorts returns the ports inside the instance that the configuration mentions: those that it publishes, exposes or routes visitors to.
-func (s DesiredState) NamedPorts() (all sockets.Ports) {
+// ConfiguredPorts returns the ports inside the instance that the configuration mentions: those that it publishes, exposes or routes visitors to.
+func (s DesiredState) ConfiguredPorts() (all sockets.Ports) {
 	for _, p := range s.publishedPorts("tcp") {
 		all.TCP = append(all.TCP, p.Target)
 	}
@@ -57,7 +57,7 @@ func (s DesiredState) FollowPorts(pages page.Pages, old *inventory.Instance) pag
 		moved := pages.OnPort(oldPort.Target)
 		at := slices.IndexFunc(s.publishedPorts("tcp"), func(now app.Port) bool { return now.Listen == oldPort.Listen })
 		// The page stays if its host port is no longer published, if it didn't work before, or if the configuration still mentions its port.
-		if at < 0 || !moved.Works() || slices.Contains(s.NamedPorts().TCP, oldPort.Target) {
+		if at < 0 || !moved.Works() || slices.Contains(s.ConfiguredPorts().TCP, oldPort.Target) {
 			continue
 		}
 

@@ -40,7 +40,7 @@ func (p Plan) Summary(edits []string) string {
 
 // describeMethod names the strategy and the replicas that are added or removed. It omits the strategy if the plan only adds or removes replicas.
 func (p Plan) describeMethod() string {
-	if p.Reforms() {
+	if p.ReplacesCluster() {
 		return "new cluster"
 	}
 

@@ -31,7 +31,7 @@ func (s *Store) Check(ctx context.Context, c PlannedApp) ([]inventory.Problem, e
 	}
 
 	all := slices.Concat(c.sharingProblems(), c.interruptedWarnings())
-	replacesCluster := c.Plan.Reforms()                  // with a new cluster that starts from a restore point
+	replacesCluster := c.Plan.ReplacesCluster()          // with a new cluster that starts from a restore point
 	spansSeveralApps := c.Want.App.SharesRestorePoints() // the App is in a stack, or has an upstream with restore = true
 	if replacesCluster && !spansSeveralApps {
 		found, err := s.clusterReturnProblems(ctx, c)

@@ -91,7 +91,7 @@ func NewStore(env Env, at site.Site, kind renderer.Renderer, want plan.Request, 
 		Env: env, App: want.App.Name, Project: at.Project, Cluster: at.Mode == fleet.Cluster,
 		Volumes: want.App.Volumes, FixedName: want.FixedName, PerGeneration: clustered,
 		DefaultPool: at.DefaultPool, Pools: at.Pools, KnownPools: at.KnownPools, CanCopyAhead: at.Server.HasExtension("custom_volume_sftp"),
-		forming: p.Forming && !p.Reforms(), reforms: p.Reforms(), rolls: p.Order == plan.Members, ofStack: want.App.IsService(),
+		forming: p.Forming && !p.ReplacesCluster(), reforms: p.ReplacesCluster(), rolls: p.Order == plan.Members, ofStack: want.App.IsService(),
 	}
 }
 

@@ -147,5 +147,5 @@ func (s Stack) MarkShared(ctx context.Context, e *rollout.Engine, checked []Shar
 
 // historyEntry returns the record of the folder for the stack's history.
 func (v SharedVolume) historyEntry(mark dataloss.Mark) plan.SharedFolder {
-	return plan.SharedFolder{Path: v.Folder, Mark: mark.String(), Named: v.Named, Left: v.Left}
+	return plan.SharedFolder{Path: v.Folder, Mark: mark.String(), DockerName: v.Named, EarlierPaths: v.Left}
 }
