@@ -47,7 +47,7 @@ func (e *Engine) downBackends(ctx context.Context, want plan.Request, seen inven
 	if err != nil { // the next check tries again
 		return nil
 	}
-	return now.Down(backends, since)
+	return now.DownWorkloads(backends, since)
 }
 
 // awaitKeptPages waits until the App's instances that are not replaced pass their page checks.

@@ -142,7 +142,7 @@ func (r *run) preflight(ctx context.Context) error {
 
 // problems returns all problems that would stop the run, and notices for the user.
 func (r *run) problems(ctx context.Context) ([]inventory.Problem, error) {
-	if len(r.seen.Returning()) > 0 { // names and volumes are about to change; the apply checks again when it has ended the return
+	if len(r.seen.RestoredMembers()) > 0 { // names and volumes are about to change; the apply checks again when it has ended the return
 		return plannedAppOf(r).InterruptedReturn(), nil
 	}
 

@@ -89,7 +89,7 @@ func (r *run) switchClientsToNew(ctx context.Context, old, next []*inventory.Ins
 //
 // The old members stop before any client can reach a new member, so that the restore point contains every write that they have acknowledged.
 func (s *scope) replaceOldCluster(ctx context.Context, seen inventory.App, switchClients clientSwitch) error {
-	newMembers := seen.Returning()
+	newMembers := seen.RestoredMembers()
 	if len(newMembers) == 0 {
 		return nil
 	}
@@ -214,7 +214,7 @@ func (s *scope) finishOrUndoReturn(ctx context.Context, seen inventory.App, swit
 	ctx, stop := retry.Detached(s.logContext(ctx), retry.CleanupTimeout)
 	defer stop()
 
-	members := seen.Returning()
+	members := seen.RestoredMembers()
 	if isCommitted := !members[0].Undecided; isCommitted {
 		return s.replaceOldCluster(ctx, seen, switchClients)
 	}
@@ -239,7 +239,7 @@ func (s *scope) finishOrUndoReturn(ctx context.Context, seen inventory.App, swit
 func (r *run) recoverReturnForApply(ctx context.Context) error {
 	defer r.router.Close()
 
-	members := r.seen.Returning()
+	members := r.seen.RestoredMembers()
 	firstStopped := slices.IndexFunc(members, func(i *inventory.Instance) bool { return !i.Running() })
 	oldRuns := slices.ContainsFunc(r.seen.Instances(), func(i *inventory.Instance) bool {
 		return i.Running() && i.Tags.Generation < members[0].Tags.Generation
@@ -259,7 +259,7 @@ func (r *run) recoverReturnForApply(ctx context.Context) error {
 
 // recoverReturnForDestroy calls finishOrUndoReturn before a destroy, so that the retained volumes all belong to one cluster.
 func (d *destruction) recoverReturnForDestroy(ctx context.Context) error {
-	if len(d.app.Returning()) == 0 {
+	if len(d.app.RestoredMembers()) == 0 {
 		return nil
 	}
 	leaveClients := func(context.Context, []*inventory.Instance, []*inventory.Instance) error { return nil }

@@ -195,7 +195,7 @@ func TestAppsOfTheSameNameInTwoProjectsShareAnAddress(t *testing.T) {
 			s.Fails(other.Apply(t.Context(), rollouttest.ToCreate(s.neighbour("web", 80, "1.0.0")))).
 				As(inventory.ErrRefused, `tcp port 80 of the listen address 10.99.1.1`, `is used by App "web" in project "default"`)
 			s.Must(other.Apply(t.Context(), rollouttest.ToCreate(s.neighbour("web", 81, "1.0.0"))))
-			theirs := s.listener().Of("other/web")
+			theirs := s.listener().RulesOf("other/web")
 			s.Must(s.Upgrade("1.1.0"))
 			s.Must(s.DestroyApp())
 			if now := s.listener().Rules; len(theirs) != 1 || !inventory.SameRules(now, theirs) {

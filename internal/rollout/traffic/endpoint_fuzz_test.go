@@ -23,7 +23,7 @@ func FuzzForward(f *testing.F) {
 		if len(read.Ports) != 2 || to != to2 && read.Target != "" || to == to2 && read.Target != to {
 			t.Errorf("%+v was read as %+v", raw, read)
 		}
-		written := inventory.Listener{}.With(web, rulesFor(read.Ports, read.Target)).AsForward()
+		written := inventory.Listener{}.PatchWithRules(web, rulesFor(read.Ports, read.Target)).AsForward()
 		if again := inventory.OfForward("br0", written).Forward(web); !slices.Equal(again.Ports, read.Ports) || again.Target != read.Target {
 			t.Errorf("%+v was read as %+v, written as %+v and read as %+v", raw, read, written, again)
 		}

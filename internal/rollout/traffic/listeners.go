@@ -88,12 +88,12 @@ func (s listeners) edit(
 	ctx context.Context, at inventory.ListenerID, action string, change func(ours []inventory.Rule) []inventory.Rule,
 ) (sent bool, err error) {
 	newRules := func(have inventory.Listener) (want []inventory.Rule, differs bool) {
-		want = change(have.Of(s.owner)) // Of returns a copy of the App's rules
+		want = change(have.RulesOf(s.owner)) // Of returns a copy of the App's rules
 		if at := slices.IndexFunc(want, func(r inventory.Rule) bool { return r.Port == "" }); at >= 0 {
 			want[at].Port = have.FreePort(want)
 		}
 		// An App can own a listener without having rules in it. Giving that up is a change too.
-		return want, !inventory.SameRules(want, have.Of(s.owner)) || (len(want) == 0 && have.Has(s.owner))
+		return want, !inventory.SameRules(want, have.RulesOf(s.owner)) || (len(want) == 0 && have.Has(s.owner))
 	}
 
 	// Check without the lock first, so that no lock is taken if there is nothing to change.
@@ -112,7 +112,7 @@ func (s listeners) edit(
 		}
 		s.Log(ctx, action, nil)
 		sent = true
-		return s.write(ctx, have, have.With(s.owner, want))
+		return s.write(ctx, have, have.PatchWithRules(s.owner, want))
 	})
 	return sent, err
 }

@@ -118,7 +118,7 @@ func (r Reader) loadBalancers(ctx context.Context, network string) (all []Listen
 func (l Listener) Forward(owner Owner) Forward {
 	f := Forward{Network: l.Network, ListenAddress: l.Address, Balanced: l.Balanced}
 	var common []string // the addresses that are targets of every rule so far
-	for n, rule := range slices.DeleteFunc(l.Of(owner), func(r Rule) bool { return r.Description == Draining }) {
+	for n, rule := range slices.DeleteFunc(l.RulesOf(owner), func(r Rule) bool { return r.Description == Draining }) {
 		var addresses []string
 		for _, t := range rule.Targets {
 			listen, _ := strconv.Atoi(rule.Port)

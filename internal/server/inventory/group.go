@@ -83,16 +83,16 @@ func (a App) WithoutCommit(r *Replica) *Replica {
 	return Arrange(append(slices.Clone(r.Retired), &demoted))
 }
 
-// Returning returns the members of the new cluster while a clustered App is going back to a restore point. Such a restore forms a new cluster
+// RestoredMembers returns the members of the new cluster while a clustered App is going back to a restore point. Such a restore forms a new cluster
 // beside the old one, and its members have the tag app.KeyPendingReturn until it is finished.
-func (a App) Returning() []*Instance {
+func (a App) RestoredMembers() []*Instance {
 	return slices.DeleteFunc(a.Instances(), func(i *Instance) bool { return i.Config[app.KeyPendingReturn] == "" })
 }
 
 // retireOldCluster treats all members of the old cluster as retired (replaced, and to be deleted) once going back to a restore point is committed.
 // This includes the replicas that have no counterpart in the new cluster.
 func (a *App) retireOldCluster() {
-	members := a.Returning()
+	members := a.RestoredMembers()
 	if len(members) == 0 || members[0].Undecided {
 		return
 	}

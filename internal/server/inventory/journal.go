@@ -64,5 +64,5 @@ func (a App) WasInterrupted() bool {
 		}
 	}
 	hasUnfinishedCommit := len(a.Pending) > 0
-	return a.Journal != nil || hasUnfinishedCommit || len(a.Returning()) > 0
+	return a.Journal != nil || hasUnfinishedCommit || len(a.RestoredMembers()) > 0
 }

@@ -58,9 +58,9 @@ func layoutFromArguments(arguments string) (l app.Layout) {
 	return l
 }
 
-// Crowded returns the node that has more than half of an App's replicas, and at least two, or "" if there is none. If that node failed, a cluster
+// CrowdedNode returns the node that has more than half of an App's replicas, and at least two, or "" if there is none. If that node failed, a cluster
 // would lose its quorum, or its primary together with the synchronous standby. counts holds the number of replicas on each node.
-func Crowded(counts map[string]int, replicas int) string {
+func CrowdedNode(counts map[string]int, replicas int) string {
 	for node, count := range counts {
 		if count > 1 && 2*count > replicas {
 			return node

@@ -104,10 +104,10 @@ func (l Listener) soleOwner() Owner {
 }
 
 // Has reports whether an App owns the listener or any of its rules.
-func (l Listener) Has(owner Owner) bool { return l.soleOwner() == owner || len(l.Of(owner)) > 0 }
+func (l Listener) Has(owner Owner) bool { return l.soleOwner() == owner || len(l.RulesOf(owner)) > 0 }
 
-// Of returns a copy of an App's rules.
-func (l Listener) Of(owner Owner) []Rule {
+// RulesOf returns a copy of an App's rules.
+func (l Listener) RulesOf(owner Owner) []Rule {
 	var ours []Rule
 	for _, r := range l.Rules {
 		if r.Owner == owner {
@@ -140,8 +140,8 @@ func (l Listener) withOwners() Listener {
 	return l
 }
 
-// With returns a patch for the listener that replaces an App's rules. The patch contains all rules, but its Config contains only the tags to change.
-func (l Listener) With(owner Owner, rules []Rule) Listener {
+// PatchWithRules returns a patch for the listener that replaces an App's rules. The patch contains all rules, but its Config contains only the tags to change.
+func (l Listener) PatchWithRules(owner Owner, rules []Rule) Listener {
 	next := Listener{ListenerID: l.ListenerID, Description: "endpoint of several Apps", Config: map[string]string{app.KeyFormat: app.FormatTag}}
 	next.Rules = slices.DeleteFunc(slices.Clone(l.Rules), func(r Rule) bool { return r.Owner == owner })
 	for _, r := range rules {
@@ -166,7 +166,7 @@ func (l Listener) With(owner Owner, rules []Rule) Listener {
 		return next
 	}
 
-	if first := next.Rules[0].Owner; len(next.Of(first)) == len(next.Rules) { // one App owns all rules
+	if first := next.Rules[0].Owner; len(next.RulesOf(first)) == len(next.Rules) { // one App owns all rules
 		project, name := first.Split()
 		next.Description = "endpoint of App " + name
 		if !l.Balanced { // a load balancer can have reserved ports, which only KeyOwners can list

@@ -92,10 +92,10 @@ func (p Project) OfGroup(name string) []incus.Instance {
 	return append(p.OfOwner(name), p.OfApp(apps...)...)
 }
 
-// Down checks the replicas to which the given instances belong, and returns the sorted names of the stacks and Apps that have a replica down. A
+// DownWorkloads checks the replicas to which the given instances belong, and returns the sorted names of the stacks and Apps that have a replica down. A
 // replica is down if it has no running active instance, or if that instance started after since and so may still be starting up. Jobs that
 // are meant to exit are ignored.
-func (p Project) Down(instances []incus.Instance, since time.Time) (names []string) {
+func (p Project) DownWorkloads(instances []incus.Instance, since time.Time) (names []string) {
 	for _, member := range instances {
 		serves := func(current incus.Instance) bool {
 			isSame := current.Config[app.KeyApp] == member.Config[app.KeyApp] && current.Config[app.KeyReplica] == member.Config[app.KeyReplica]

@@ -78,7 +78,7 @@ func rebalance(movable []*inventory.Instance, counts map[string]int, isCluster b
 		to := emptierNode(i, counts, slices.Sorted(maps.Keys(counts)))
 		switch {
 		case to == "" || reasons[i.Tags.Replica] != "": // no node is emptier, or the instance already moves
-		case isCluster && inventory.Crowded(counts, replicas) == i.Node:
+		case isCluster && inventory.CrowdedNode(counts, replicas) == i.Node:
 			move(i, to, "node "+i.Node+" has most of its members")
 		case slices.Contains(i.Avoids, app.AnyNode): // this entry marks an instance for which no empty node was available
 			move(i, to, "node "+to+" has room for a replica")

@@ -58,7 +58,7 @@ type Member struct {
 // middle of its creation, a major upgrade or a restore.
 func (c Checker) ShouldInspect(a inventory.App) bool {
 	_, isInspector := c.typeOf(a).(renderer.Inspector)
-	return isInspector && !a.Halted() && !a.Unfinished() && a.Upgraded() == nil && len(a.Returning()) == 0
+	return isInspector && !a.Halted() && !a.Unfinished() && a.Upgraded() == nil && len(a.RestoredMembers()) == 0
 }
 
 // typeOf returns the type of an App, or nil if the App has no instances or the type is unknown.

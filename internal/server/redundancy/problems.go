@@ -157,7 +157,7 @@ func crowdedNode(a inventory.App, layout app.Layout) []Problem {
 		}
 	}
 	replicas := replicasOf(a)
-	node := inventory.Crowded(counts, replicas)
+	node := inventory.CrowdedNode(counts, replicas)
 	if node == "" {
 		return nil
 	}

@@ -74,7 +74,7 @@ func (r ClusterReturn) problems(c PlannedApp) []inventory.Problem {
 // InterruptedReturn returns a warning that explains whether the apply will complete or undo the cluster's interrupted return to a restore point. Call
 // it only if there is such a return.
 func (c PlannedApp) InterruptedReturn() []inventory.Problem {
-	member := c.Observed.Returning()[0] // any member of the new cluster
+	member := c.Observed.RestoredMembers()[0] // any member of the new cluster
 	ending := "The old cluster still has all its data. This apply first deletes the new one"
 	if isCommitted := !member.Undecided; isCommitted {
 		targetPoint, undoPoint := member.Tags.Restored, member.Config[app.KeyPendingReturn]

@@ -88,7 +88,7 @@ func (s *pageState) downBackends(p project, i *inventory.Instance, e verdict.Evi
 		s.backends = slices.DeleteFunc(others, func(raw incus.Instance) bool { return !raw.Running() })
 		return nil
 	case s.backends == nil: // the page has not worked yet, so any other workload may be a backend
-		return p.Down(others, warmUpStart)
+		return p.DownWorkloads(others, warmUpStart)
 	}
-	return p.Down(s.backends, warmUpStart)
+	return p.DownWorkloads(s.backends, warmUpStart)
 }
