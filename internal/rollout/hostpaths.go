@@ -31,7 +31,7 @@ func (e *Engine) ToolboxHostFor(ctx context.Context, group []plan.Request) (tool
 	// Read the server's profiles, network and pools as if a new App were about to create one instance.
 	createOne := plan.Plan{Tasks: []plan.Task{{Action: plan.Create}}}
 	env, err := site.Read(ctx, e.Incus, want, createOne, inventory.App{})
-	return toolboxHost(env, want.App, renderer.Base(want.App, app.Identity{}), want.Node), errors.Join(append(env.Missing, err)...)
+	return toolboxHost(env, want.App, renderer.Base(want.App, app.Identity{}), want.Node), errors.Join(append(env.MissingErrors, err)...)
 }
 
 // toolboxHost returns the settings for a toolbox that resembles an instance of App a on the given node.

@@ -72,7 +72,7 @@ func (r *run) avoidsTag(rep *replica) string {
 	}
 
 	replicasPerNode := map[string]int{}
-	for _, node := range r.site.Candidates(r.want.Group) {
+	for _, node := range r.site.AllowedNodes(r.want.Group) {
 		if node.Online() && !slices.Contains(r.want.Drained, node.Name) {
 			replicasPerNode[node.Name] = 0
 		}

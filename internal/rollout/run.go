@@ -70,7 +70,7 @@ func (e *Engine) newRun(ctx context.Context, want plan.Request, kind renderer.Re
 	r.volumes = volume.NewStore(env, at, kind, want, p)
 	route := traffic.Route{
 		Before: seen, App: want.App, Type: kind, Endpoint: want.Endpoint, Network: at.Network, DrainTimeout: want.Rollout.DrainTimeout, Outdated: p.Outdated,
-		NetworkDetails: at.Attached, Ports: r.newPublisher(seen, want.App.Ports, p.Instances()),
+		NetworkDetails: at.NetworkDetails, Ports: r.newPublisher(seen, want.App.Ports, p.Instances()),
 	}
 	if want.StartsFirst() {
 		route.Names = e.Names

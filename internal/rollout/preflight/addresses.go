@@ -63,7 +63,7 @@ func (c PlannedChange) allocationsForDevice(ctx context.Context, device map[stri
 
 // getNetwork returns the named network. It sends no request for the App's own network if that has been read already.
 func (c PlannedChange) getNetwork(ctx context.Context, name string) (*incus.Network, error) {
-	if appNetwork := c.Site.Attached; appNetwork != nil && appNetwork.Name == name {
+	if appNetwork := c.Site.NetworkDetails; appNetwork != nil && appNetwork.Name == name {
 		return appNetwork, nil
 	}
 	return c.Incus.GetNetwork(ctx, name)

@@ -44,7 +44,7 @@ func (c PlannedChange) bridgeProblems(ctx context.Context) ([]inventory.Problem,
 
 // mayRunElsewhere reports whether a replica of the App may run on a node other than the given one after the apply.
 func (c PlannedChange) mayRunElsewhere(node string) bool {
-	hasOtherNodes := slices.ContainsFunc(c.Site.Candidates(c.Want.Group), func(n fleet.Node) bool { return n.Name != node })
+	hasOtherNodes := slices.ContainsFunc(c.Site.AllowedNodes(c.Want.Group), func(n fleet.Node) bool { return n.Name != node })
 	return slices.ContainsFunc(c.Plan.Tasks, func(t plan.Task) bool {
 		expected := c.expectedNode(c.refreshed(t))
 		mayGetOtherNode := expected != node && (expected != "" || hasOtherNodes) // expected is empty if the node isn't chosen yet

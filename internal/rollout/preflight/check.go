@@ -79,7 +79,7 @@ func Check(ctx context.Context, c PlannedChange) ([]inventory.Problem, error) {
 		all = slices.Concat(all, found, bridgeProblems)
 	}
 
-	if !c.Site.Attaches { // no new instances, endpoint or volumes, so the profiles, network and pools were not read
+	if !c.Site.NeedsResources { // no new instances, endpoint or volumes, so the profiles, network and pools were not read
 		return all, nil
 	}
 	if found := append(c.missingObjectProblems(), c.profileProblems()...); len(found) > 0 {
@@ -101,7 +101,7 @@ func Check(ctx context.Context, c PlannedChange) ([]inventory.Problem, error) {
 // missingObjectProblems returns a problem for each profile, network or pool that the App refers to and the server lacks.
 func (c PlannedChange) missingObjectProblems() []inventory.Problem {
 	var all []inventory.Problem
-	for _, err := range c.Site.Missing {
+	for _, err := range c.Site.MissingErrors {
 		p := inventory.Problem{Missing: true, Err: err}
 		if network, is := errors.AsType[site.MissingNetwork](err); is {
 			p.Network = string(network)
@@ -133,7 +133,7 @@ func (c PlannedChange) endpointProblems(ctx context.Context) ([]inventory.Proble
 	if c.Want.Endpoint == nil {
 		return nil, nil
 	}
-	endpoint := traffic.Endpoint{Incus: c.Incus, Reader: c.Reader, Want: c.Want.Endpoint, Network: c.Site.Network, Attached: c.Site.Attached, Before: c.Seen}
+	endpoint := traffic.Endpoint{Incus: c.Incus, Reader: c.Reader, Want: c.Want.Endpoint, Network: c.Site.Network, Attached: c.Site.NetworkDetails, Before: c.Seen}
 	return endpoint.Check(ctx, c.Incus, c.Site.Mode == fleet.Cluster, c.Plan.Has(plan.Replace))
 }
 

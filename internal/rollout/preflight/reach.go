@@ -111,7 +111,7 @@ func (c PlannedChange) possibleNodes(node, group string) (nodes []string) {
 	if node != "" {
 		return []string{node}
 	}
-	for _, candidate := range c.Site.Candidates(group) {
+	for _, candidate := range c.Site.AllowedNodes(group) {
 		nodes = append(nodes, candidate.Name)
 	}
 	return nodes

@@ -32,7 +32,7 @@ func (c PlannedChange) sharingProblems(planned []plannedInstance) []inventory.Pr
 			nodes[n.node] = true
 		}
 	}
-	online := slices.DeleteFunc(c.Site.Candidates(c.Want.Group), func(n fleet.Node) bool { return !n.Online() })
+	online := slices.DeleteFunc(c.Site.AllowedNodes(c.Want.Group), func(n fleet.Node) bool { return !n.Online() })
 	for _, node := range online { // new replicas are spread over the nodes
 		if !nodes[node.Name] && unplaced > 0 {
 			nodes[node.Name], unplaced = true, unplaced-1

@@ -13,8 +13,8 @@ import (
 // This file chooses the cluster node of each replica. A plan has one task (plan.Task) per replica, in which Current is the existing instance and
 // Candidate is a new instance that has already been created but is not promoted yet.
 
-// Candidates returns the nodes in a cluster group that the project is allowed to use, whether online or not. An empty group means all nodes.
-func (s Site) Candidates(group string) []fleet.Node {
+// AllowedNodes returns the nodes in a cluster group that the project is allowed to use, whether online or not. An empty group means all nodes.
+func (s Site) AllowedNodes(group string) []fleet.Node {
 	nodes := s.Nodes
 	if group != "" {
 		nodes = s.Group(group)
@@ -24,7 +24,7 @@ func (s Site) Candidates(group string) []fleet.Node {
 
 // isUsable reports whether a node is online and is among the Candidates of the group.
 func (s Site) isUsable(group, node string) bool {
-	return slices.ContainsFunc(s.Candidates(group), func(n fleet.Node) bool { return n.Name == node && n.Online() })
+	return slices.ContainsFunc(s.AllowedNodes(group), func(n fleet.Node) bool { return n.Name == node && n.Online() })
 }
 
 // NodeOf returns the node on which a replica will run after a task, or "" if Place has to choose the node.
@@ -94,9 +94,9 @@ func (s Site) Place(group string, p plan.Plan, dataNodes map[string]string) (map
 // leastUsedNode returns the online node with the fewest instances of the App, or "" if there is none. It only picks a drained node if no other node
 // is available, and never for a replica that has to leave its node.
 func (s Site) leastUsedNode(group string, t plan.Task, instanceCounts map[string]int) string {
-	undrained := slices.DeleteFunc(s.Candidates(group), func(n fleet.Node) bool { return slices.Contains(s.Drained, n.Name) })
+	undrained := slices.DeleteFunc(s.AllowedNodes(group), func(n fleet.Node) bool { return slices.Contains(s.Drained, n.Name) })
 	if node := fleet.Spread(undrained, instanceCounts); node != "" || t.Leaves {
 		return node
 	}
-	return fleet.Spread(s.Candidates(group), instanceCounts)
+	return fleet.Spread(s.AllowedNodes(group), instanceCounts)
 }

@@ -38,9 +38,9 @@ func Read(ctx context.Context, server Incus, want plan.Request, p plan.Plan, cur
 	a := want.App
 	creates := p.Has(plan.Create, plan.Replace)
 	needsBootKeys := p.Has(plan.Create, plan.Replace, plan.Update, plan.Start)
-	s.Attaches = creates || want.Endpoint != nil || len(a.Volumes)+len(a.Ports) > 0
+	s.NeedsResources = creates || want.Endpoint != nil || len(a.Volumes)+len(a.Ports) > 0
 	s.KnownPools = current.MountedPools()
-	if !needsBootKeys && !s.Attaches {
+	if !needsBootKeys && !s.NeedsResources {
 		return s, nil
 	}
 
@@ -48,14 +48,14 @@ func Read(ctx context.Context, server Incus, want plan.Request, p plan.Plan, cur
 	if err != nil {
 		return Site{}, err
 	}
-	if s.Attaches {
-		s.Profiles, s.Missing = profiles, missing
+	if s.NeedsResources {
+		s.Profiles, s.MissingErrors = profiles, missing
 		if err := s.readNetworkAndPools(ctx, server, a); err != nil {
 			return Site{}, err
 		}
 	}
-	if want.Endpoint != nil && s.Network != "" && s.Attached == nil { // the network comes from a profile, and has not been read yet
-		s.Attached, err = server.GetNetwork(ctx, s.Network)
+	if want.Endpoint != nil && s.Network != "" && s.NetworkDetails == nil { // the network comes from a profile, and has not been read yet
+		s.NetworkDetails, err = server.GetNetwork(ctx, s.Network)
 		if err != nil && !errors.Is(err, incus.ErrNotFound) {
 			return Site{}, err
 		}
@@ -63,7 +63,7 @@ func Read(ctx context.Context, server Incus, want plan.Request, p plan.Plan, cur
 
 	setsStopTimeout := needsBootKeys && a.Lifecycle.StopTimeout != 0
 	// The project's restrictions can forbid a stop timeout, the settings of a new instance, or the devices that publish ports.
-	needsRules := setsStopTimeout || ((creates || len(a.Ports) > 0) && len(s.Missing) == 0)
+	needsRules := setsStopTimeout || ((creates || len(a.Ports) > 0) && len(s.MissingErrors) == 0)
 	if needsRules {
 		read, err := server.GetProject(ctx, s.Project)
 		if err != nil {
@@ -150,9 +150,9 @@ func (s *Site) readNetworkAndPools(ctx context.Context, server Incus, a renderer
 	if a.Network != "" {
 		s.Network = a.Network
 		network, err := server.GetNetwork(ctx, a.Network)
-		s.Attached = network
+		s.NetworkDetails = network
 		if errors.Is(err, incus.ErrNotFound) {
-			s.Missing = append(s.Missing, MissingNetwork(a.Network))
+			s.MissingErrors = append(s.MissingErrors, MissingNetwork(a.Network))
 		} else if err != nil {
 			return err
 		}
@@ -161,7 +161,7 @@ func (s *Site) readNetworkAndPools(ctx context.Context, server Incus, a renderer
 	if a.StoragePool != "" {
 		s.DefaultPool = a.StoragePool
 		if _, err := server.GetStoragePool(ctx, a.StoragePool); errors.Is(err, incus.ErrNotFound) {
-			s.Missing = append(s.Missing, fmt.Errorf("storage pool %q does not exist", a.StoragePool))
+			s.MissingErrors = append(s.MissingErrors, fmt.Errorf("storage pool %q does not exist", a.StoragePool))
 		} else if err != nil {
 			return err
 		}
@@ -174,7 +174,7 @@ func (s *Site) readNetworkAndPools(ctx context.Context, server Incus, a renderer
 			s.KnownPools = append(s.KnownPools, v.Common.Pool)
 		}
 	}
-	if len(a.Volumes) > 0 && len(s.Missing) == 0 {
+	if len(a.Volumes) > 0 && len(s.MissingErrors) == 0 {
 		s.Pools, err = fleet.Pools(ctx, server, s.KnownPools...)
 	}
 	return err

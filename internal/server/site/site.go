@@ -31,16 +31,16 @@ type Site struct {
 	Rules   project.Rules // the project's restrictions; read if the plan creates instances or applies a stop timeout, or the App has ports
 	Boot    boot.Defaults // which boot.* config keys the provider may set; read if the plan creates, updates or starts instances
 
-	// Attaches is set if the plan creates instances, or the App has an endpoint, volumes or ports. The following fields are only read in that case.
-	Attaches    bool
-	Profiles    []incus.Profile // the App's profiles that exist, in the configured order
-	Network     string          // managed network of the instances; empty if there is none
-	Attached    *incus.Network  // details of Network; read if the App names a network or has an endpoint
-	DefaultPool string          // pool for volumes that do not name one
-	Pools       []fleet.Pool    // read if the App has volumes
-	// Missing holds an error for each profile, network or pool that the App names but the server does not have. If it is not empty, Pools and Rules
+	// NeedsResources is set if the plan creates instances, or the App has an endpoint, volumes or ports. The following fields are only read in that case.
+	NeedsResources bool
+	Profiles       []incus.Profile // the App's profiles that exist, in the configured order
+	Network        string          // managed network of the instances; empty if there is none
+	NetworkDetails *incus.Network  // details of Network; read if the App names a network or has an endpoint
+	DefaultPool    string          // pool for volumes that do not name one
+	Pools          []fleet.Pool    // read if the App has volumes
+	// MissingErrors holds an error for each profile, network or pool that the App names but the server does not have. If it is not empty, Pools and Rules
 	// may not have been read.
-	Missing []error
+	MissingErrors []error
 
 	KnownPools []string // pools to search if the client isn't allowed to list all pools
 }
