@@ -89,7 +89,7 @@ func loadSecrets() (s backup.Secrets, client *incus.Client, err error) {
 func runMonitor(s backup.Secrets, client *incus.Client) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	env := monitor.Env{Incus: client, Clock: retry.SystemClock{}, Web: monitor.NewTransport(), Lookup: net.DefaultResolver.LookupHost, Log: log.Default()}
+	env := monitor.Env{Incus: client, Clock: retry.SystemClock{}, Transport: monitor.NewTransport(), Lookup: net.DefaultResolver.LookupHost, Log: log.Default()}
 	return monitor.New(s, env).Command(ctx, os.Args[1:], os.Stdout)
 }
 

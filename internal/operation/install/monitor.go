@@ -145,7 +145,7 @@ func (m Monitor) Apply(ctx context.Context) (warnings app.Warnings, err error) {
 func (m Monitor) awaitGreetings(ctx context.Context) (failures []string, err error) {
 	ctx, stop := context.WithTimeout(ctx, 2*time.Minute)
 	defer stop()
-	result, err := m.Engine.Incus.ExecInstance(ctx, m.Instance(), incus.ExecPost{Command: []string{monitor.Program, monitor.Greeted}})
+	result, err := m.Engine.Incus.ExecInstance(ctx, m.Instance(), incus.ExecPost{Command: []string{monitor.Program, monitor.GreetedCommand}})
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +159,7 @@ func (m Monitor) awaitGreetings(ctx context.Context) (failures []string, err err
 	}
 	alerts := monitor.AlertStateOf(raw.Config)
 	// Each URL has an outbox. Keep those whose greeting has not been accepted.
-	maps.DeleteFunc(alerts.Outboxes, func(_ string, box *monitor.Outbox) bool { return box == nil || box.Greeted })
+	maps.DeleteFunc(alerts.Outboxes, func(_ string, box *monitor.Outbox) bool { return box == nil || box.IsGreeted })
 	return alerts.DeliveryErrors(), nil
 }
 

@@ -31,7 +31,7 @@ func (a *Agents) Monitor(instance string, web http.RoundTripper) (*monitor.Monit
 		return nil, err
 	}
 	lookup := func(context.Context, string) ([]string, error) { return []string{"192.0.2.1"}, nil }
-	return monitor.New(secrets, monitor.Env{Incus: client, Clock: a.clock, Web: web, Lookup: lookup, Log: log.New(io.Discard, "", 0)}), nil
+	return monitor.New(secrets, monitor.Env{Incus: client, Clock: a.clock, Transport: web, Lookup: lookup, Log: log.New(io.Discard, "", 0)}), nil
 }
 
 // execMonitor runs a command of the monitor program, as the Incus exec API would.
@@ -39,7 +39,7 @@ func (a *Agents) execMonitor(ctx context.Context, c incustest.Command) incus.Exe
 	var output bytes.Buffer
 	m, err := a.Monitor(c.Instance, cmp.Or[http.RoundTripper](a.Receivers, acceptAllReceiver{}))
 	// This command waits for the test messages that the real monitor sends at startup. No main process runs here, so send them now.
-	if err == nil && slices.Contains(c.Command, monitor.Greeted) {
+	if err == nil && slices.Contains(c.Command, monitor.GreetedCommand) {
 		m.Greet(ctx)
 	}
 	if err == nil {

@@ -58,7 +58,7 @@ func (l *Listener) RoundTrip(r *http.Request) (*http.Response, error) {
 	switch {
 	case len(text) == 0:
 		l.Heartbeats++
-	case strings.HasPrefix(string(text), monitor.Greeting):
+	case strings.HasPrefix(string(text), monitor.GreetingPrefix):
 		l.Greetings++
 	default:
 		l.reports = append(l.reports, strings.Split(string(text), "\n")...)
@@ -86,8 +86,8 @@ func (l *Listener) Look() {
 
 // Listen runs the monitor for the duration d, and returns the reports received since the last call. The test must run in a synctest bubble.
 func (l *Listener) Listen(d time.Duration) []string {
-	for range d / monitor.Pause {
-		l.Pass(monitor.Pause)
+	for range d / monitor.PollInterval {
+		l.Pass(monitor.PollInterval)
 		time.Sleep(time.Until(l.Clock.Now())) // the server uses the bubble's time, so let that catch up with the fake clock
 		l.Look()
 	}

@@ -170,7 +170,7 @@ func (m *Monitor) measureDue(ctx context.Context, p project, pools []restore.Poo
 		spaces, err := m.measure(ctx, raw, pools)
 		if err != nil {
 			m.Log.Printf("could not measure the disks of %s: %s", raw.Name, err)
-			d.backoff = min(max(2*d.backoff, Pause), time.Hour)
+			d.backoff = min(max(2*d.backoff, PollInterval), time.Hour)
 			d.nextMeasurement = now.Add(d.backoff)
 			continue
 		}

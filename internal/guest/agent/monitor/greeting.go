@@ -13,10 +13,10 @@ import (
 // to arrive.
 
 const (
-	// Greeted is the name of the command that waits until every greeting has either been delivered or failed.
-	Greeted = "greeted"
-	// Greeting is the first word of a greeting.
-	Greeting = "HELLO"
+	// GreetedCommand is the name of the command that waits until every greeting has either been delivered or failed.
+	GreetedCommand = "greeted"
+	// GreetingPrefix is the first word of a greeting.
+	GreetingPrefix = "HELLO"
 
 	greetingTimeout = time.Minute
 )
@@ -36,11 +36,11 @@ func (m *Monitor) Greet(ctx context.Context) {
 // ensureGreeted sends a greeting to a receiver unless it has already received one, and reports whether the receiver has been greeted.
 func (m *Monitor) ensureGreeted(ctx context.Context, to receiver) bool {
 	box := m.state.outbox(to.argument())
-	if !box.Greeted {
-		text := fmt.Sprintf("%s from monitor %s. Its reports will arrive here.", Greeting, m.Settings.Name)
+	if !box.IsGreeted {
+		text := fmt.Sprintf("%s from monitor %s. Its reports will arrive here.", GreetingPrefix, m.Settings.Name)
 		m.send(ctx, to, message{text: text, title: titleHello, isAllClear: len(m.state.Open) == 0}, noReports)
 	}
-	return box.Greeted
+	return box.IsGreeted
 }
 
 // reloadState discards the alert state in memory, and reads it from the monitor's instance again.
@@ -57,11 +57,11 @@ func (m *Monitor) reloadState(ctx context.Context) error {
 	return nil
 }
 
-// awaitGreetings implements the command Greeted. The greetings are sent by another process, the monitor's main loop, so it polls the stored state.
+// awaitGreetings implements the command GreetedCommand. The greetings are sent by another process, the monitor's main loop, so it polls the stored state.
 func (m *Monitor) awaitGreetings(ctx context.Context) error {
 	isUntried := func(to receiver) bool {
 		box := m.state.outbox(to.argument())
-		return !box.Greeted && box.Failure == ""
+		return !box.IsGreeted && box.Failure == ""
 	}
 
 	for end := m.Clock.Now().Add(greetingTimeout); m.Clock.Now().Before(end); {

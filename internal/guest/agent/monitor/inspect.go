@@ -35,19 +35,19 @@ type Overview struct {
 
 // Row describes one replica.
 type Row struct {
-	Name       string    `json:"name"` // name of the stack, App or instance
-	Service    string    `json:"service"`
-	Instance   string    `json:"instance"`
-	Node       string    `json:"node"`
-	Version    string    `json:"version"`
-	Digest     string    `json:"digest"`
-	Health     string    `json:"health"`
-	Check      string    `json:"check_output,omitempty"` // output of the last health check, if the instance is unhealthy
-	Role       string    `json:"role,omitempty"`         // the replica's role in a database cluster
-	Lag        *int64    `json:"lag_bytes,omitempty"`    // replication lag of a standby
-	Ports      []string  `json:"ports"`
-	BackedUp   bool      `json:"has_backup"`
-	LastBackup time.Time `json:"last_backup,omitzero"`
+	Name        string    `json:"name"` // name of the stack, App or instance
+	Service     string    `json:"service"`
+	Instance    string    `json:"instance"`
+	Node        string    `json:"node"`
+	Version     string    `json:"version"`
+	Digest      string    `json:"digest"`
+	Health      string    `json:"health"`
+	CheckOutput string    `json:"check_output,omitempty"` // output of the last health check, if the instance is unhealthy
+	Role        string    `json:"role,omitempty"`         // the replica's role in a database cluster
+	Lag         *int64    `json:"lag_bytes,omitempty"`    // replication lag of a standby
+	Ports       []string  `json:"ports"`
+	HasBackup   bool      `json:"has_backup"`
+	LastBackup  time.Time `json:"last_backup,omitzero"`
 }
 
 // Inspect returns the current status of a project. If apps is not empty, it covers only the owners of those Apps, and also probes their web pages.
@@ -97,9 +97,9 @@ func Inspect(ctx context.Context, server *incus.Client, checker redundancy.Check
 				row.Health = string(kindCrashing)
 				result.alerts[subjectOf(inst)] = Alert{Text: inst.Name + " keeps crashing"}
 			case row.Health == string(launcher.Unhealthy):
-				row.Check = m.checkOutput(ctx, p, inst)
-				if alert, isReported := result.alerts[subjectOf(inst)]; isReported && row.Check != "" {
-					alert.details = alert.Text + ". Its health check says: " + strings.TrimSuffix(row.Check, ".")
+				row.CheckOutput = m.checkOutput(ctx, p, inst)
+				if alert, isReported := result.alerts[subjectOf(inst)]; isReported && row.CheckOutput != "" {
+					alert.details = alert.Text + ". Its health check says: " + strings.TrimSuffix(row.CheckOutput, ".")
 					result.alerts[subjectOf(inst)] = alert
 				}
 			}
@@ -216,7 +216,7 @@ func (p project) ownerRow(owner string) Row {
 		return Row{Name: owner}
 	}
 	agents, _ := backup.AgentsIn(p.Project, nil, names[0]) // an agent of a later release counts as missing
-	return Row{Name: owner, BackedUp: true, LastBackup: agents.Statuses()[owner].LastSuccess}
+	return Row{Name: owner, HasBackup: true, LastBackup: agents.Statuses()[owner].LastSuccess}
 }
 
 // withInstance returns a copy of r with the fields that describe the instance i.
@@ -235,7 +235,7 @@ func (r Row) withInstance(i *inventory.Instance) Row {
 
 // BackupText formats LastBackup for a table.
 func (r Row) BackupText() string {
-	if !r.BackedUp {
+	if !r.HasBackup {
 		return "-"
 	}
 	return backup.When(r.LastBackup)

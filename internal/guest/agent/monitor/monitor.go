@@ -31,19 +31,19 @@ import (
 const Program = "/usr/local/bin/status"
 
 const (
-	// Pause is the interval between two rounds.
-	Pause = 10 * time.Second
+	// PollInterval is the interval between two rounds.
+	PollInterval = 10 * time.Second
 	// pollTimeout limits one poll, so that a hanging Incus server can't silence the monitor.
 	pollTimeout = time.Minute
 )
 
 // Env holds the dependencies of a monitor.
 type Env struct {
-	Incus  *incus.Client
-	Clock  retry.Clock
-	Web    http.RoundTripper // sends the requests to the receivers; see NewTransport
-	Lookup Lookup
-	Log    *log.Logger
+	Incus     *incus.Client
+	Clock     retry.Clock
+	Transport http.RoundTripper // sends the requests to the receivers; see NewTransport
+	Lookup    Lookup
+	Log       *log.Logger
 	// Checker runs the health checks that instances can't run themselves. It defaults to the result of NewChecker.
 	Checker redundancy.Checker
 }
@@ -91,13 +91,13 @@ func (m *Monitor) Command(ctx context.Context, args []string, output io.Writer) 
 	case "ready": // the health check of the monitor's own instance
 		_, err := m.readProject(ctx)
 		return err
-	case Greeted:
+	case GreetedCommand:
 		return m.awaitGreetings(ctx)
 	case "serve":
 		m.Greet(ctx)
 		for {
 			m.Round(ctx)
-			if m.Clock.Sleep(ctx, Pause) != nil {
+			if m.Clock.Sleep(ctx, PollInterval) != nil {
 				return nil
 			}
 		}
@@ -152,15 +152,15 @@ func (m *Monitor) loadState(self incus.Instance) {
 			continue
 		}
 		for _, text := range m.state.Problems() {
-			m.state.queue(to.argument(), Report{Text: text, Left: len(m.state.Open)})
+			m.state.queue(to.argument(), Report{Text: text, OpenAlerts: len(m.state.Open)})
 		}
 	}
 
 	// m.NewURLs names the receivers whose URL differs from the previous monitor's. Forget everything about the old URL except the pending reports. To
 	// do so only once, and not after each restart, record this monitor instance in the outbox, by the fingerprint of its certificate.
 	for _, argument := range m.NewURLs {
-		if box := m.state.outbox(argument); box.NewTo != m.Settings.Certificate {
-			*box = Outbox{Reports: box.Reports, NewTo: m.Settings.Certificate}
+		if box := m.state.outbox(argument); box.FirstUsedBy != m.Settings.Certificate {
+			*box = Outbox{Reports: box.Reports, FirstUsedBy: m.Settings.Certificate}
 		}
 	}
 }
@@ -173,7 +173,7 @@ func (m *Monitor) saveState(ctx context.Context) {
 		return
 	}
 
-	ctx, stop := context.WithTimeout(ctx, Pause)
+	ctx, stop := context.WithTimeout(ctx, PollInterval)
 	defer stop()
 	if m.instanceClient().Tag(ctx, m.Settings.Instance, Description(m.Settings.Name), map[string]string{stateKey: text}) == nil {
 		m.savedState = text

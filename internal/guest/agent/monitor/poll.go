@@ -30,7 +30,7 @@ const (
 	// bootGrace applies to an instance that its node has yet to start after booting.
 	bootGrace = 5 * time.Minute
 	// lockGrace makes a second poll confirm the problem, because an apply may have ended between reading the instances and reading its lock.
-	lockGrace = Pause / 2
+	lockGrace = PollInterval / 2
 	// backupGrace gives a backup agent time to start a run that it missed while the server was off.
 	backupGrace = time.Minute
 	// incusDownGrace is longer than an upgrade of Incus.

@@ -107,7 +107,7 @@ func (m *Monitor) deliver(ctx context.Context, to receiver) {
 		return
 	}
 
-	isHeartbeatDue := m.Clock.Now().Sub(box.lastSent) >= heartbeatInterval-Pause // the next round would be too late
+	isHeartbeatDue := m.Clock.Now().Sub(box.lastSent) >= heartbeatInterval-PollInterval // the next round would be too late
 	if len(box.Reports) == 0 && isHeartbeatDue {
 		m.send(ctx, to, message{isAllClear: len(m.state.Open) == 0}, noReports)
 	}
@@ -120,8 +120,8 @@ func (m *Monitor) deliver(ctx context.Context, to receiver) {
 		}
 
 		last := reports[len(reports)-1]
-		msg := message{text: strings.Join(lines, "\n"), title: titleProblem, isAllClear: last.Left == 0}
-		if last.Ends {
+		msg := message{text: strings.Join(lines, "\n"), title: titleProblem, isAllClear: last.OpenAlerts == 0}
+		if last.IsResolved {
 			msg.title = titleResolved
 		}
 		if !m.send(ctx, to, msg, len(reports)) {
@@ -144,7 +144,7 @@ func (m *Monitor) send(ctx context.Context, to receiver, msg message, reportCoun
 
 	box := m.state.outbox(to.argument())
 	sendCtx := context.WithValue(ctx, cachedAddressesKey(to.host()), box.Addresses) // the transport falls back on these addresses if DNS fails
-	err := ping.Send(sendCtx, m.Web, request)
+	err := ping.Send(sendCtx, m.Transport, request)
 	if errors.Is(err, ping.ErrDenied) {
 		box.lastDenied = m.Clock.Now()
 		box.Failure = "" // let this error replace an earlier one below
@@ -155,7 +155,7 @@ func (m *Monitor) send(ctx context.Context, to receiver, msg message, reportCoun
 		return false
 	}
 
-	box.Greeted = true
+	box.IsGreeted = true
 	box.Reports = box.Reports[reportCount:]
 	box.Failure = ""
 	box.lastSent = m.Clock.Now()

@@ -37,12 +37,12 @@ type Alert struct {
 	// Scopes names everything that must be observable to decide that the problem is over, such as the instance and its node. The alert stays
 	// open while a poll can't determine the state of one of them.
 	Scopes []string `json:"scopes,omitempty"`
-	// Calm is how long an instance in a crash loop must keep running for the alert to end.
-	Calm time.Duration `json:"calm,omitempty"`
+	// MinUptime is how long an instance in a crash loop must keep running for the alert to end.
+	MinUptime time.Duration `json:"calm,omitempty"`
 	// Port is set if the problem is a broken web page or port.
 	Port int `json:"port,omitempty"`
-	// Told lists the other kinds of alert that were reported since the subject was last healthy. They are not reported again.
-	Told []alertKind `json:"told,omitempty"`
+	// ReportedKinds lists the other kinds of alert that were reported since the subject was last healthy. They are not reported again.
+	ReportedKinds []alertKind `json:"told,omitempty"`
 	// Relapses counts how often the problem has come back soon after it ended.
 	Relapses int `json:"relapses,omitempty"`
 
@@ -76,11 +76,11 @@ const (
 type Outbox struct {
 	Reports []Report `json:"reports,omitempty"`
 	Failure string   `json:"failure,omitempty"` // why requests fail; empty after a success
-	// Greeted is set once the URL has accepted a greeting, the test message that a new receiver gets first.
-	Greeted bool `json:"greeted,omitempty"`
-	// NewTo identifies, by its certificate fingerprint, the monitor instance that was the first to use the URL. That instance resets the outbox when it
+	// IsGreeted is set once the URL has accepted a greeting, the test message that a new receiver gets first.
+	IsGreeted bool `json:"greeted,omitempty"`
+	// FirstUsedBy identifies, by its certificate fingerprint, the monitor instance that was the first to use the URL. That instance resets the outbox when it
 	// first starts, and this field keeps it from doing so again.
-	NewTo string `json:"new_to,omitempty"`
+	FirstUsedBy string `json:"new_to,omitempty"`
 	// Addresses caches the IP addresses of the URL's host, for use when DNS is down.
 	Addresses []string `json:"addresses,omitempty"`
 
@@ -91,9 +91,9 @@ type Outbox struct {
 
 // Report is a message about the beginning or the end of an alert.
 type Report struct {
-	Text string `json:"text"`
-	Ends bool   `json:"ends,omitempty"`
-	Left int    `json:"left,omitempty"` // number of alerts that are open after this report
+	Text       string `json:"text"`
+	IsResolved bool   `json:"ends,omitempty"`
+	OpenAlerts int    `json:"left,omitempty"` // number of alerts that are open after this report
 }
 
 // AlertStateOf decodes the state from the configuration of a monitor's instance. It returns an empty state if there is none.
@@ -123,7 +123,7 @@ func (s *AlertState) queue(argument string, r Report) {
 	box.Reports = append(box.Reports, r)
 	if len(box.Reports) > maxReports {
 		box.Reports = box.Reports[1:]
-		box.Reports[0] = Report{Text: "PROBLEM: earlier reports were dropped, because too many were waiting.", Left: 1}
+		box.Reports[0] = Report{Text: "PROBLEM: earlier reports were dropped, because too many were waiting.", OpenAlerts: 1}
 	}
 }
 
@@ -136,7 +136,7 @@ func (b *Outbox) nextBatch() []Report {
 	size := 0
 	for n, r := range b.Reports {
 		size += len(r.Text) + 1
-		if n > 0 && (size > maxMessage || r.Ends != b.Reports[0].Ends) {
+		if n > 0 && (size > maxMessage || r.IsResolved != b.Reports[0].IsResolved) {
 			return b.Reports[:n]
 		}
 	}

@@ -46,7 +46,7 @@ func (s *AlertState) update(result pollResult, now time.Time) (reports []Report)
 
 	for _, subject := range slices.Sorted(maps.Keys(result.alerts)) {
 		if s.openIfDue(subject, result.alerts[subject], now) {
-			reports = append(reports, Report{Text: s.Open[subject].String(), Left: len(s.Open)})
+			reports = append(reports, Report{Text: s.Open[subject].String(), OpenAlerts: len(s.Open)})
 		}
 	}
 
@@ -54,7 +54,7 @@ func (s *AlertState) update(result pollResult, now time.Time) (reports []Report)
 		if s.closeIfResolved(subject, result, now) {
 			t := s.recentlyEnded[subject]
 			headline, _, _ := strings.Cut(t.Text, ". ")
-			reports = append(reports, Report{Text: fmt.Sprintf("RESOLVED at %s: %s.", backup.When(t.healthySince), headline), Ends: true, Left: len(s.Open)})
+			reports = append(reports, Report{Text: fmt.Sprintf("RESOLVED at %s: %s.", backup.When(t.healthySince), headline), IsResolved: true, OpenAlerts: len(s.Open)})
 		}
 	}
 	return reports
@@ -65,7 +65,7 @@ func (s *AlertState) update(result pollResult, now time.Time) (reports []Report)
 func (s *AlertState) openIfDue(subject string, alert Alert, now time.Time) bool {
 	open, isOpen := s.Open[subject]
 	if open.Kind == alert.Kind { // already reported
-		open.Calm = alert.Calm
+		open.MinUptime = alert.MinUptime
 		s.Open[subject] = open
 		return false
 	}
@@ -79,7 +79,7 @@ func (s *AlertState) openIfDue(subject string, alert Alert, now time.Time) bool 
 
 	// Either the subject's problem has changed its kind, or the problem is new and may be a relapse.
 	if isOpen {
-		alert.Told = slices.Compact(slices.Sorted(slices.Values(append(open.Told, open.Kind))))
+		alert.ReportedKinds = slices.Compact(slices.Sorted(slices.Values(append(open.ReportedKinds, open.Kind))))
 		alert.Relapses = open.Relapses
 	} else if last := s.recentlyEnded[subject]; last.isFailedCheck() && alert.isFailedCheck() {
 		alert.Relapses = last.Relapses + 1
@@ -88,7 +88,7 @@ func (s *AlertState) openIfDue(subject string, alert Alert, now time.Time) bool 
 		alert.Text += fmt.Sprintf(". This keeps coming back, so the next report follows after %.0f calm minutes", flappingResolveDelay.Minutes())
 	}
 	s.Open[subject] = alert
-	return !slices.Contains(alert.Told, alert.Kind) // each kind is reported only once until the subject is healthy again
+	return !slices.Contains(alert.ReportedKinds, alert.Kind) // each kind is reported only once until the subject is healthy again
 }
 
 // closeIfResolved closes the open alert of a subject if the problem has been gone for long enough, and reports whether it did.

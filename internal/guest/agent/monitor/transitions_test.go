@@ -7,7 +7,7 @@ import (
 )
 
 func TestATroubleThatComesAndGoesIsOne(t *testing.T) {
-	calm := func(d time.Duration) string { return strings.Repeat(".", int(d/Pause)) }
+	calm := func(d time.Duration) string { return strings.Repeat(".", int(d/PollInterval)) }
 	kinds := map[rune]alertKind{'s': kindUnhealthy, 'd': kindDead}
 	for what, c := range map[string]struct{ looks, want string }{ // one letter for each poll, and for each report
 		"a check that fails for 30 of each 50 seconds": {strings.Repeat("sss..", 8) + calm(90*time.Second), "PR"},
@@ -23,7 +23,7 @@ func TestATroubleThatComesAndGoesIsOne(t *testing.T) {
 			if k, is := kinds[look]; is {
 				seen.alerts["web"] = Alert{Kind: k}
 			}
-			for _, r := range l.update(seen, time.Unix(0, 0).Add(time.Duration(n)*Pause)) {
+			for _, r := range l.update(seen, time.Unix(0, 0).Add(time.Duration(n)*PollInterval)) {
 				got += r.Text[:1]
 			}
 		}

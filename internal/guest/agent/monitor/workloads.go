@@ -89,7 +89,7 @@ func interruptedText(owner string, apps []inventory.App) string {
 func (m *Monitor) instanceAlert(ctx context.Context, p project, subject string, i *inventory.Instance) (alert Alert, isKnown bool) {
 	raw := p.instance(i.Name)
 	minUptime, isCrashing := m.detectCrashLoop(ctx, subject, i, raw.LastUsedAt)
-	crashAlert := Alert{Kind: kindCrashing, Text: i.Name + " keeps crashing", Calm: minUptime}
+	crashAlert := Alert{Kind: kindCrashing, Text: i.Name + " keeps crashing", MinUptime: minUptime}
 	if isCrashing && i.Running() { // its health doesn't matter, so avoid opening the health file in a crashing instance
 		return crashAlert, true
 	}
@@ -248,7 +248,7 @@ func (m *Monitor) detectCrashLoop(ctx context.Context, subject string, i *invent
 		minUptime = until.Sub(lastStart)
 	} else if open := m.state.Open[subject]; open.Kind == kindCrashing && !startedByApply && (isSameInstance || !isKnown) {
 		// The monitor itself has restarted and lost the history, so use the value in the stored alert.
-		minUptime = open.Calm
+		minUptime = open.MinUptime
 	}
 	return minUptime, minUptime > 0 && m.Clock.Now().Sub(lastStart) < minUptime // the elapsed time can be negative if the node's clock is ahead
 }

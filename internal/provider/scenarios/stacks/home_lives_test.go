@@ -184,9 +184,9 @@ func (h *memoryHome) Listen(d time.Duration) (reports []string) {
 	if h.crashing != "" {
 		h.Pass(max(time.Since(h.Clock.Now()), 0)) // or else no time would pass for its restarts
 	}
-	for range d / monitor.Pause {
+	for range d / monitor.PollInterval {
 		h.Incus.Crash(h.crashing)
-		reports = append(reports, h.ear.Listen(monitor.Pause)...)
+		reports = append(reports, h.ear.Listen(monitor.PollInterval)...)
 	}
 	return reports
 }
