@@ -23,14 +23,14 @@ type container struct{ backup.Secrets }
 
 // Measure counts the regular files below folder and their disk space, and finds the earliest ctime of any file or folder.
 func (container) Measure(ctx context.Context, folder string) (backups.Usage, error) {
-	u := backups.Usage{Changed: time.Now()}
+	u := backups.Usage{OldestCtime: time.Now()}
 	err := filepath.WalkDir(folder, func(file string, entry fs.DirEntry, err error) error {
 		var info unix.Stat_t
 		if err = errors.Join(err, unix.Lstat(file, &info), ctx.Err()); err != nil {
 			return err
 		}
-		if changed := time.Unix(info.Ctim.Unix()); changed.Before(u.Changed) {
-			u.Changed = changed
+		if changed := time.Unix(info.Ctim.Unix()); changed.Before(u.OldestCtime) {
+			u.OldestCtime = changed
 		}
 		if entry.Type().IsRegular() {
 			u.Files++

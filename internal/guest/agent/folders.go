@@ -83,8 +83,8 @@ func (container) HasFiles(ctx context.Context, folder string) (found bool, err e
 	return found, err
 }
 
-// Look returns the type and size of a file, without following a final symbolic link.
-func (container) Look(file string) (e backups.Entry, exists bool) {
+// Lstat returns the type and size of a file, without following a final symbolic link.
+func (container) Lstat(file string) (e backups.Entry, exists bool) {
 	info, err := os.Lstat(file)
 	if err != nil {
 		return e, false
@@ -92,7 +92,7 @@ func (container) Look(file string) (e backups.Entry, exists bool) {
 	if info.Mode().IsRegular() {
 		e.Size = info.Size()
 	}
-	e.Folder = info.IsDir()
+	e.IsFolder = info.IsDir()
 	return e, true
 }
 

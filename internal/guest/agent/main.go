@@ -58,7 +58,7 @@ func exitOn(err error) {
 
 // runBackup runs a command of the backup agent, and exits with the appropriate status if the command fails.
 func runBackup(s backup.Secrets, client *incus.Client) {
-	p := backups.New(s, backups.Env{Machine: container{s}, Incus: client, Clock: retry.SystemClock{}, Pings: http.DefaultTransport, Log: log.Default()})
+	p := backups.New(s, backups.Env{Machine: container{s}, Incus: client, Clock: retry.SystemClock{}, PingTransport: http.DefaultTransport, Log: log.Default()})
 	err := runBackupCommand(p, os.Args[1:])
 	if status, ok := err.(*exec.ExitError); ok { //nolint:errorlint // only from `backup restic`, where restic has already printed the error
 		os.Exit(max(status.ExitCode(), 1)) // the code is -1 if a signal has killed restic

@@ -73,14 +73,14 @@ func (c container) Restic(ctx context.Context, call backups.Call) ([]byte, error
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
-	go func() { cancel(awaitStall(ctx, cmd.Process.Pid, call.Stall)) }()
+	go func() { cancel(awaitStall(ctx, cmd.Process.Pid, call.StallTimeout)) }()
 	go func() { stderr.CloseWithError(cmd.Wait()) }()
 
 	lines := bufio.NewScanner(messages)
 	const maxLineBytes = 1 << 30
 	for lines.Buffer(nil, maxLineBytes); lines.Scan(); {
 		if ctx.Err() == nil {
-			call.Hear(lines.Text())
+			call.OnStderr(lines.Text())
 		}
 	}
 	if ctx.Err() != nil {

@@ -166,7 +166,7 @@ func (a *Agents) process(ctx context.Context, instance string) (*backups.Process
 	if err != nil {
 		return nil, err
 	}
-	p := backups.New(m.secrets, backups.Env{Machine: m, Incus: client, Clock: a.clock, Pings: pingRecorder{a}, Log: log.New(io.Discard, "", 0)})
+	p := backups.New(m.secrets, backups.Env{Machine: m, Incus: client, Clock: a.clock, PingTransport: pingRecorder{a}, Log: log.New(io.Discard, "", 0)})
 	return p, m.startOnce(ctx, raw.LastUsedAt, p.Start)
 }
 

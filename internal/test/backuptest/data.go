@@ -54,7 +54,7 @@ func (m *machine) backUp(r *Repository, c call) ([]byte, error) {
 
 	output := fmt.Appendf(nil, "snapshot %s saved\n", snapshot.ID)
 	if len(snapshot.Files()) < filesFound {
-		return output, exitError(backups.Incomplete)
+		return output, exitError(backups.ExitIncomplete)
 	}
 	return output, nil
 }

@@ -99,12 +99,12 @@ func (m *machine) HasFiles(_ context.Context, folder string) (bool, error) {
 	return len(files) > 0, nil
 }
 
-// Look implements backups.Machine. It describes a file or folder, and reports whether it exists.
-func (m *machine) Look(file string) (backups.Entry, bool) {
+// Lstat implements backups.Machine. It describes a file or folder, and reports whether it exists.
+func (m *machine) Lstat(file string) (backups.Entry, bool) {
 	if content, exists := m.filesIn(path.Dir(file))["/"+path.Base(file)]; exists {
 		return backups.Entry{Size: int64(len(content))}, true
 	}
-	return backups.Entry{Folder: true}, len(m.filesIn(file)) > 0
+	return backups.Entry{IsFolder: true}, len(m.filesIn(file)) > 0
 }
 
 // Merge implements backups.Machine. It moves the files of one folder into another, without overwriting existing files.

@@ -58,7 +58,7 @@ func (m *machine) Measure(_ context.Context, folder string) (u backups.Usage, er
 		u.Bytes += uint64(len(content))
 	}
 	if m.ClonesAreCopies {
-		u.Changed = m.clock.Now().Add(time.Second)
+		u.OldestCtime = m.clock.Now().Add(time.Second)
 	}
 	return u, nil
 }

@@ -62,7 +62,7 @@ func (m *machine) Restic(ctx context.Context, given backups.Call) ([]byte, error
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	c.stderr = given.Hear
+	c.stderr = given.OnStderr
 	output, err := m.lockAndRun(given.Arguments, c)
 	if err == nil && given.Output != nil {
 		_, err = given.Output.Write(output)
@@ -89,9 +89,9 @@ func (m *machine) restic(r *Repository, command string, c call) ([]byte, error) 
 		r.passwords = []string{password}
 		return nil, nil
 	case len(r.passwords) == 0:
-		return nil, exitError(backups.NoRepository)
+		return nil, exitError(backups.ExitNoRepository)
 	case !slices.Contains(r.passwords, password):
-		return nil, exitError(backups.WrongPassword)
+		return nil, exitError(backups.ExitWrongPassword)
 	}
 
 	switch command {

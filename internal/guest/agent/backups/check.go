@@ -62,7 +62,7 @@ func (p *Process) checkRepository(ctx context.Context, self backup.Agent, option
 	s.Began = p.Clock.Now().UTC()
 	s.Options = options
 	_, err := p.restic(ctx, append([]string{"check", "--quiet"}, options...)...)
-	if ctx.Err() != nil || exitedWith(err, Locked) {
+	if ctx.Err() != nil || exitedWith(err, ExitLocked) {
 		return err
 	}
 

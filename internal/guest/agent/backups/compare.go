@@ -13,8 +13,8 @@ import (
 
 // Entry describes a file or a folder.
 type Entry struct {
-	Folder bool
-	Size   int64 // 0 unless it is a regular file
+	IsFolder bool
+	Size     int64 // 0 unless it is a regular file
 }
 
 // presence is the state of a backed-up path in the target folder.
@@ -64,7 +64,7 @@ func (c *comparison) add(file string, saved Entry) {
 		parent.toDownload = append(parent.toDownload, file)
 	}
 
-	if saved.Folder {
+	if saved.IsFolder {
 		c.stack = append(c.stack, &folderState{path: file, presence: found})
 		return
 	}
@@ -98,7 +98,7 @@ func (c *comparison) examine(file string, saved Entry) presence {
 			c.Examples = append(c.Examples, file)
 		}
 	}
-	if current.Folder != saved.Folder {
+	if current.IsFolder != saved.IsFolder {
 		return typeMismatch
 	}
 	return present

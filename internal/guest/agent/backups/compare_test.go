@@ -11,7 +11,7 @@ import (
 func entryOf(word string) (string, Entry) {
 	file, text, _ := strings.Cut(word, "=")
 	size, _ := strconv.ParseInt(text, 10, 64)
-	return strings.TrimSuffix(file, "/"), Entry{Folder: strings.HasSuffix(file, "/"), Size: size}
+	return strings.TrimSuffix(file, "/"), Entry{IsFolder: strings.HasSuffix(file, "/"), Size: size}
 }
 
 func TestOnlyWhatAFolderLacksIsDownloaded(t *testing.T) {

@@ -26,8 +26,8 @@ type Machine interface {
 	Mounts(folder string) (backup.Mounts, error)
 	// HasFiles reports whether the tree below folder contains anything other than folders. It skips folders whose names begin with DownloadPrefix.
 	HasFiles(ctx context.Context, folder string) (bool, error)
-	// Look returns the type and size of a file or folder. It doesn't follow a symbolic link at the end of the path.
-	Look(file string) (e Entry, exists bool)
+	// Lstat returns the type and size of a file or folder. It doesn't follow a symbolic link at the end of the path.
+	Lstat(file string) (e Entry, exists bool)
 	// Merge moves the contents of the first folder into the second, without overwriting existing files. It does nothing if the first doesn't exist.
 	Merge(from, to string) error
 
@@ -48,17 +48,17 @@ type Machine interface {
 
 // Call describes one execution of restic.
 type Call struct {
-	Arguments []string
-	Output    io.Writer            // if set, receives the standard output, which Machine.Restic then doesn't return
-	Hear      func(message string) // called for each line of standard error
-	Stall     time.Duration        // Machine.Restic fails with ErrStalled if restic does almost no I/O for this long
+	Arguments    []string
+	Output       io.Writer            // if set, receives the standard output, which Machine.Restic then doesn't return
+	OnStderr     func(message string) // called for each line of standard error
+	StallTimeout time.Duration        // Machine.Restic fails with ErrStalled if restic does almost no I/O for this long
 }
 
 // Usage describes the files of a volume.
 type Usage struct {
-	Files   int       // number of regular files
-	Bytes   uint64    // disk space used by those files
-	Changed time.Time // the earliest ctime of any file or folder
+	Files       int       // number of regular files
+	Bytes       uint64    // disk space used by those files
+	OldestCtime time.Time // the earliest ctime of any file or folder
 }
 
 // LockMode says whether several processes can hold a lock at the same time.

@@ -30,7 +30,7 @@ func TestAPingAndTheLogAreShortPlainAndWithoutSecrets(t *testing.T) {
 	)
 	secrets := backup.Secrets{Variables: map[string]string{"PASSWORD": "canary-1"}, PingURL: "https://ping.invalid/canary-2"}
 	secrets.Settings.Repository = "rest:https://me:canary-3@nas.invalid/"
-	p := New(secrets, Env{Incus: &incus.Client{}, Clock: retry.SystemClock{}, Pings: &pings, Log: log.New(&logged, "", 0)})
+	p := New(secrets, Env{Incus: &incus.Client{}, Clock: retry.SystemClock{}, PingTransport: &pings, Log: log.New(&logged, "", 0)})
 
 	login := base64.StdEncoding.EncodeToString([]byte("user:canary-1"))
 	said := strings.Join([]string{"\x1bccanary-1", login, secrets.PingURL, secrets.Settings.Repository}, " ")

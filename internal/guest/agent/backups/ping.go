@@ -23,5 +23,5 @@ func (p *Process) ping(ctx context.Context, outcome error) error {
 	ctx = context.WithoutCancel(ctx)
 	sleep := func(pause time.Duration) { _ = p.Clock.Sleep(ctx, pause) } // can't fail, because ctx is never canceled
 	report := ping.Report{IsWell: outcome == nil, Text: mask.Shorten(p.Masked(outcome), maxPingBytes)}
-	return report.Deliver(ctx, p.Pings, address, sleep)
+	return report.Deliver(ctx, p.PingTransport, address, sleep)
 }

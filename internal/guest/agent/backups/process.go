@@ -42,11 +42,11 @@ const usage = `usage:
 
 // Env holds the dependencies of a Process.
 type Env struct {
-	Machine Machine
-	Incus   *incus.Client
-	Clock   retry.Clock
-	Pings   http.RoundTripper // sends the requests to ping_url
-	Log     *log.Logger
+	Machine       Machine
+	Incus         *incus.Client
+	Clock         retry.Clock
+	PingTransport http.RoundTripper // sends the requests to ping_url
+	Log           *log.Logger
 }
 
 // Process is one operating system process of the agent, which runs a single command. Several can run in the container at the same time, such as

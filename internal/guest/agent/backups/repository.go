@@ -20,7 +20,7 @@ func (p *Process) open(ctx context.Context) error {
 		return errors.Join(fmt.Errorf("the image needs restic 0.17 or later, but has %q", text), err)
 	}
 
-	if _, err = p.restic(ctx, "cat", "config", "--no-lock"); !exitedWith(err, NoRepository) {
+	if _, err = p.restic(ctx, "cat", "config", "--no-lock"); !exitedWith(err, ExitNoRepository) {
 		return err
 	}
 

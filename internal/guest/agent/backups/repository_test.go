@@ -40,7 +40,7 @@ func (m *repositoryMachine) Restic(_ context.Context, c Call) ([]byte, error) {
 }
 
 func TestWhenARepositoryIsCreated(t *testing.T) {
-	const missing = exitCode(NoRepository)
+	const missing = exitCode(ExitNoRepository)
 	for _, c := range []struct {
 		what, version, repository, entries string
 		reading                            error
@@ -49,7 +49,7 @@ func TestWhenARepositoryIsCreated(t *testing.T) {
 	}{
 		{what: "it exists"},
 		{what: "it is new", reading: missing, created: true},
-		{what: "it can't be read", reading: exitCode(WrongPassword), refusal: "RESTIC_PASSWORD is wrong"},
+		{what: "it can't be read", reading: exitCode(ExitWrongPassword), refusal: "RESTIC_PASSWORD is wrong"},
 		{what: "it has vanished", reading: missing, hasExisted: true, refusal: "It has existed before"},
 		{what: "its disk has vanished", repository: "/mnt/usb", reading: missing, hasExisted: true, refusal: errNoDisk.Error()},
 		{what: "a new disk", repository: "/mnt/usb", entries: "lost+found", reading: missing, created: true},

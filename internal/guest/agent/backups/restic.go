@@ -16,20 +16,20 @@ import (
 
 // Exit codes of restic 0.17 and later.
 const (
-	Incomplete    = 3
-	NoRepository  = 10
-	Locked        = 11
-	WrongPassword = 12
+	ExitIncomplete    = 3
+	ExitNoRepository  = 10
+	ExitLocked        = 11
+	ExitWrongPassword = 12
 )
 
 var errIncomplete = errors.New("it could not do all of its work")
 
 // exitCodeMessages explains restic's exit codes.
 var exitCodeMessages = map[int]string{
-	Incomplete:    errIncomplete.Error(),
-	NoRepository:  "the repository does not exist",
-	Locked:        "another client has locked the repository",
-	WrongPassword: "RESTIC_PASSWORD is wrong, or this is not a repository of restic",
+	ExitIncomplete:    errIncomplete.Error(),
+	ExitNoRepository:  "the repository does not exist",
+	ExitLocked:        "another client has locked the repository",
+	ExitWrongPassword: "RESTIC_PASSWORD is wrong, or this is not a repository of restic",
 }
 
 // exitedWith reports whether err comes from a process that exited with the given code.
@@ -44,7 +44,7 @@ func (p *Process) restic(ctx context.Context, arguments ...string) ([]byte, erro
 	for end := p.Clock.Now().Add(p.maxWait); ; {
 		output, err := p.resticOnce(ctx, nil, arguments...)
 		retryDelay := min(p.maxWait/4, 30*time.Second)
-		if !exitedWith(err, Locked) || p.Clock.Now().After(end) || p.Clock.Sleep(ctx, retryDelay) != nil {
+		if !exitedWith(err, ExitLocked) || p.Clock.Now().After(end) || p.Clock.Sleep(ctx, retryDelay) != nil {
 			return output, err
 		}
 		if _, err := p.resticOnce(ctx, nil, "unlock"); err != nil {
@@ -76,10 +76,10 @@ func (p *Process) resticOnce(ctx context.Context, stdout io.Writer, arguments ..
 	// There is no overall timeout, because a first upload may take days. Only a restic that makes no progress is stopped.
 	stallTimeout := min(15*max(p.maxWait, time.Second), 30*time.Minute)
 	output, err := p.Machine.Restic(ctx, Call{
-		Arguments: slices.Concat(arguments, p.globalOptions()),
-		Output:    stdout,
-		Stall:     stallTimeout,
-		Hear: func(line string) {
+		Arguments:    slices.Concat(arguments, p.globalOptions()),
+		Output:       stdout,
+		StallTimeout: stallTimeout,
+		OnStderr: func(line string) {
 			if ctx.Err() != nil {
 				return
 			}

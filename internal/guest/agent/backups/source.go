@@ -204,7 +204,7 @@ func (p *Process) sizeOfLogs(folder string) (size int64) {
 	}
 
 	for _, name := range p.Machine.List(folder) {
-		file, _ := p.Machine.Look(path.Join(folder, name))
+		file, _ := p.Machine.Lstat(path.Join(folder, name))
 		size += file.Size
 	}
 	return size

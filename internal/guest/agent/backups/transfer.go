@@ -68,7 +68,7 @@ func (p *Process) transfer(ctx context.Context, command, transferJSON string, ou
 	if err != nil {
 		return err
 	}
-	_, unfinished := p.Machine.Look(job.downloadFolder("/"))
+	_, unfinished := p.Machine.Lstat(job.downloadFolder("/"))
 	return json.NewEncoder(output).Encode(!hasFiles || unfinished)
 }
 
@@ -79,7 +79,7 @@ func (t *transferJob) downloadFolder(mountPoint string) string {
 
 // compare compares the target with the backup. It returns a summary of the differences, and the paths that have to be downloaded.
 func (t *transferJob) compare(ctx context.Context) (backup.Gap, []string, error) {
-	c := newComparison(func(file string) (Entry, bool) { return t.Machine.Look(path.Join(t.target, file)) })
+	c := newComparison(func(file string) (Entry, bool) { return t.Machine.Lstat(path.Join(t.target, file)) })
 	listing := &lineWriter{onLine: func(line []byte) error {
 		var node struct {
 			Path string `json:"path"` // empty in the line that describes the snapshot itself
@@ -88,7 +88,7 @@ func (t *transferJob) compare(ctx context.Context) (backup.Gap, []string, error)
 		}
 		err := json.Unmarshal(line, &node)
 		if err == nil && node.Path != "" {
-			c.add(node.Path, Entry{Folder: node.Type == "dir", Size: node.Size})
+			c.add(node.Path, Entry{IsFolder: node.Type == "dir", Size: node.Size})
 		}
 		return err
 	}}

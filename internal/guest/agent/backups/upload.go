@@ -109,7 +109,7 @@ func (u *uploadJob) addVolumes(ctx context.Context) error {
 		u.fileCount += usage.Files
 		u.manifest.Volumes[n].Bytes = usage.Bytes
 		// If even the oldest ctime is from this backup, the clone is a real copy (in a dir pool), or Incus has changed the owner IDs of its files.
-		u.hasNewInodes = u.hasNewInodes || (usage.Files > 0 && usage.Changed.After(u.status.Began))
+		u.hasNewInodes = u.hasNewInodes || (usage.Files > 0 && usage.OldestCtime.After(u.status.Began))
 		u.status.SavedItems = append(u.status.SavedItems, backup.VolumeKey(v.Identity))
 		if u.ownsVolume(v.Identity) {
 			u.exclude(mountPath, u.ExcludedIn(v.Config[app.KeyVolume]))
