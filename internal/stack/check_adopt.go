@@ -33,7 +33,7 @@ func (b appBuilder) adoptedRootOf(v renderer.Volume) string {
 	if v.Common.Folder == "" {
 		return ""
 	}
-	return app.Scope{Folders: b.Input.Adopted}.FolderOf(v.Common.Folder)
+	return app.Scope{Folders: b.Input.AdoptFolders}.FolderOf(v.Common.Folder)
 }
 
 // FolderUses returns the server folders that the services mount after the change, and the folders that the change newly adopts.

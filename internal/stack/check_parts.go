@@ -58,7 +58,7 @@ func (c mountChecker) checkSubpath(ctx context.Context, v renderer.Volume) error
 	}
 
 	source := v.Common.Folder + v.Subpath // the path on the server
-	seemsFolder := compose.SeemsFolder(source) || slices.Contains(c.facts.builder.Input.Adopted, source)
+	seemsFolder := compose.SeemsFolder(source) || slices.Contains(c.facts.builder.Input.AdoptFolders, source)
 	if seemsFolder && !c.files.folderHasFiles(ctx, subpath) {
 		c.findings.warnings.Addf(folderTitle, "%s is not in %s, so it starts as an empty folder. If the server has files there, first %s.",
 			source, subpath, c.facts.stepsToCopySubpath(missing))

@@ -39,7 +39,7 @@ func checkerWithAdoption(t *testing.T) mountChecker {
 func TestWhichNewPartOfAnAdoptedFolderWouldBeEmpty(t *testing.T) {
 	const refused = "would be an empty folder"
 	ready := checkerWithAdoption(t)
-	ready.facts.builder.Input.Adopted = []string{"/srv/data/sites.d.conf"}
+	ready.facts.builder.Input.AdoptFolders = []string{"/srv/data/sites.d.conf"}
 	for _, c := range []struct {
 		what           string
 		before, after  renderer.Volume

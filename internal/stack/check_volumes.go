@@ -30,7 +30,7 @@ func checkVolumeNames(b appBuilder, volumes map[string]volume.Stored, wants []pl
 			named[v.Common.Name()] = v.Common.Named
 
 			_, exists := volumes[v.Common.Name()]
-			if missingFolderErr := b.Project.Absent[v.Common.Key]; missingFolderErr != nil && !exists && !b.RestoresBackup {
+			if missingFolderErr := b.Project.MissingFolders[v.Common.Key]; missingFolderErr != nil && !exists && !b.RestoresBackup {
 				return fmt.Errorf("%w: %w", inventory.ErrRefused, missingFolderErr)
 			}
 		}

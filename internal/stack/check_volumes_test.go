@@ -31,7 +31,7 @@ func TestWhichVolumesWouldBeMixedOrLackTheirFiles(t *testing.T) {
 		{"a backup has them", []plan.Request{mounting(1, "lost", "")}, true, ""},
 		{"the volume has them already", []plan.Request{mounting(1, "kept", "")}, false, ""},
 	} {
-		b := appBuilder{Project: &compose.Project{Absent: map[string]error{"lost": absent, "kept": absent}}}
+		b := appBuilder{Project: &compose.Project{MissingFolders: map[string]error{"lost": absent, "kept": absent}}}
 		b.RestoresBackup = c.restores
 		if err := checkVolumeNames(b, map[string]volume.Stored{"shop-kept": {}}, c.wants); !says(err, c.refuses) {
 			t.Errorf("%s: got %v", c.what, err)

@@ -65,7 +65,7 @@ func (d *Draft) readAtStoredLevel(ctx context.Context, existing Services) projec
 	if existing.level() == compose.FirstLevel && d.keepsFilesInInstances(existing) {
 		levels = append(levels, compose.FirstLevel)
 	}
-	if ignored := d.Project.Above(existing.level()); len(ignored) > 0 {
+	if ignored := d.Project.IgnoredAt(existing.level()); len(ignored) > 0 {
 		levels = append(levels, ignored[0].Since-1) // the last level that ignores all of those settings
 	}
 
@@ -102,7 +102,7 @@ func (d *Draft) planAtStoredLevel(prior *Prior, state PrivateState) (Change, boo
 		return Change{}, false
 	}
 
-	for _, setting := range d.Project.Above(state.Services.level()) {
+	for _, setting := range d.Project.IgnoredAt(state.Services.level()) {
 		ignoredKeys = append(ignoredKeys, setting.Text)
 	}
 	c.Warnings.Add(d.pendingKeyWarnings(ignoredKeys, level)...)

@@ -20,7 +20,7 @@ type Draft struct {
 // the files are interpreted. If the overlay check fails, Load returns the Draft together with the error.
 func Load(ctx context.Context, a Arguments, existing Services) (*Draft, error) {
 	a.Input.Project = a.Network.Project
-	a.Input.Copied = existing.adoptedFolders() // these folders must remain volumes
+	a.Input.CopiedFolders = existing.adoptedFolders() // these folders must remain volumes
 	project, err := compose.Load(ctx, a.Input)
 	// An earlier release gave ${PWD} another meaning in included files. A stack that depends on it keeps it, even if the load above has failed.
 	if former := withFormerPWD(ctx, a.Input, project, existing); former != nil {

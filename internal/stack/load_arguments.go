@@ -81,5 +81,5 @@ type Prior struct {
 
 // hasImports reports whether any volume is filled from elsewhere, through import_from or adopt_folders.
 func (a Arguments) hasImports() bool {
-	return len(a.Input.Imported)+len(a.Input.Adopted) > 0
+	return len(a.Input.ImportedKeys)+len(a.Input.AdoptFolders) > 0
 }

@@ -137,7 +137,7 @@ func usesSecrets(a renderer.App) bool {
 // pageOf returns the settings for the service's HTTP page check. A health check in `overrides` turns the page check off, unless `page` is set as well.
 func (b appBuilder) pageOf(s compose.Service) page.Settings {
 	settings := s.Page
-	settings.Proxy = s.Backends().Alone() // whether the service is a reverse proxy, judging by this stack alone
+	settings.Proxy = s.Backends().DefaultRole() // whether the service is a reverse proxy, judging by this stack alone
 	switch o := b.Overrides[s.Name]; {
 	case o.Page != nil:
 		settings.Mode = o.Page.Mode

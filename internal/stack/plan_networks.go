@@ -51,7 +51,7 @@ func (all Services) bridges() bridges {
 
 // assignBridges sets p.bridges, with one bridge for each network segment of the Compose project. It warns if an existing service changes its bridge.
 func (p *planner) assignBridges() {
-	if p.Input.Overlay {
+	if p.Input.UsesOverlay {
 		return
 	}
 	var groups []network.Group

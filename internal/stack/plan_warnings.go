@@ -81,7 +81,7 @@ func (c Change) WarningsWithoutChange() app.Warnings {
 
 // profileWarnings warns if the argument `profiles`, which is for Incus profiles, contains the name of an inactive Compose profile.
 func (c Change) profileWarnings() app.Warnings {
-	composeProfiles := slices.DeleteFunc(slices.Clone(c.Project.Inactive), func(name string) bool {
+	composeProfiles := slices.DeleteFunc(slices.Clone(c.Project.InactiveProfiles), func(name string) bool {
 		return name == "default" || !slices.Contains(c.Profiles, name) // "default" is also the usual Incus profile
 	})
 	if len(composeProfiles) == 0 {

@@ -206,13 +206,13 @@ func (r reader) withAdoptions(ctx context.Context) (Change, error) {
 	}
 
 	input := r.change.Input
-	input.Copied = nil // the adopted folders that volumes have already replaced
+	input.CopiedFolders = nil // the adopted folders that volumes have already replaced
 	for _, stored := range r.deployed.volumes {
 		if r.deployed.hasAdoptedFolder(stored) {
-			input.Copied = append(input.Copied, stored.Config[app.KeyAdopted])
+			input.CopiedFolders = append(input.CopiedFolders, stored.Config[app.KeyAdopted])
 		}
 	}
-	if len(input.Copied) == 0 {
+	if len(input.CopiedFolders) == 0 {
 		return c, nil
 	}
 	project, err := compose.Load(ctx, input)

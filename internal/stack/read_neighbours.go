@@ -70,7 +70,7 @@ func (c Change) neighboursOf(s ServiceChange, others []neighbour) (found plan.Ne
 	for _, other := range others {
 		names := other.namesOn(s.compose.Segment.Networks)
 		// proxy tells how certain it is that the service forwards requests to the neighbour. Names of this stack's own services don't count.
-		if proxy := backends.For(slices.DeleteFunc(slices.Clone(names), c.isOwnHostName), other.ports); proxy != page.NoProxy && !other.isDatabase {
+		if proxy := backends.RoleFor(slices.DeleteFunc(slices.Clone(names), c.isOwnHostName), other.ports); proxy != page.NoProxy && !other.isDatabase {
 			found.Backends = append(found.Backends, other.app)
 			found.Proxy = max(found.Proxy, proxy)
 		}

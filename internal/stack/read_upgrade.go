@@ -66,7 +66,7 @@ func (r reader) planUpgrade(ctx context.Context, s ServiceChange, a renderer.App
 
 	old := now.Observed.First()
 	oldApp := now.record.Config.load().App
-	oldFolder := cmp.Or(old.Config["environment.PGDATA"], now.ImageInfo.Data)
+	oldFolder := cmp.Or(old.Config["environment.PGDATA"], now.ImageInfo.PGData)
 	before, _ := locationOf(oldApp, oldFolder)
 	after, _ := locationOf(a, dataFolder(a, image))
 	if err := cmp.Or(r.checkUpgrade(s, from, before, after, dataFolder(a, image)), checkInnerMounts(oldApp, oldFolder)); err != nil {
@@ -82,7 +82,7 @@ func (r reader) planUpgrade(ctx context.Context, s ServiceChange, a renderer.App
 
 // dataFolder returns PostgreSQL's data directory (PGDATA) in the App.
 func dataFolder(a renderer.App, image compose.Image) string {
-	return cmp.Or(a.Environment["PGDATA"], image.Data)
+	return cmp.Or(a.Environment["PGDATA"], image.PGData)
 }
 
 // checkUpgrade returns an error if the upgrade from major version from is not possible. In particular, the data must be in the same volume of the
@@ -98,7 +98,7 @@ func (r reader) checkUpgrade(s ServiceChange, from int, before, after location, 
 		return errors.New("its data can't change its node and its major version at once. Apply one after the other")
 	case before.isServerFolder() && before.folder != "":
 		return fmt.Errorf("no rollback could restore its data in %s. First apply the old image with %s, and then upgrade", before,
-			compose.AdoptLine(append(slices.Clone(r.change.Input.Adopted), before.folder)))
+			compose.AdoptLine(append(slices.Clone(r.change.Input.AdoptFolders), before.folder)))
 	case !before.inStackVolume():
 		return errors.New("no rollback could restore its data, which is in no volume of the stack. First move it into one, with the old image")
 	case after.storageName() == before.storageName():

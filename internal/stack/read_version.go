@@ -93,9 +93,9 @@ func (r reader) checkVersion(ctx context.Context, s ServiceChange, a renderer.Ap
 	}
 
 	for _, data := range dataVersions {
-		// CheckStep fails for another major version, unless its last argument accepts that version. So "" detects the change itself.
-		d.changesMajorVersion = d.changesMajorVersion || data.CheckStep(s.Name, image, "") != nil
-		err := data.CheckStep(s.Name, image, r.change.Overrides[s.Name].Version)
+		// CheckUpgrade fails for another major version, unless its last argument accepts that version. So "" detects the change itself.
+		d.changesMajorVersion = d.changesMajorVersion || data.CheckUpgrade(s.Name, image, "") != nil
+		err := data.CheckUpgrade(s.Name, image, r.change.Overrides[s.Name].Version)
 		switch {
 		case err == nil:
 		case r.change.usesRestorePoint():

@@ -23,7 +23,7 @@ func runningPostgres(major string) *Service {
 	var want plan.DesiredState
 	want.App.Volumes = []renderer.Volume{inVolume("db").volume}
 	s := &Service{summary: summary{ImageInfo: postgres(major)}, record: &record{Config: storeConfig(want)}}
-	s.ImageInfo.Data = "/opt"
+	s.ImageInfo.PGData = "/opt"
 	s.Observed.Replicas = map[string]*inventory.Replica{"0": {Active: &inventory.Instance{}}}
 	return s
 }
@@ -53,7 +53,7 @@ func TestWhichDataAnUpgradeStartsFrom(t *testing.T) {
 		a.Name = "shop-db"
 		a.Volumes = []renderer.Volume{inVolume("db").volume}
 		image := postgres("18")
-		image.Data = "/opt"
+		image.PGData = "/opt"
 
 		d, err := w.checkVersion(t.Context(), ServiceChange{Name: "db", existing: before, compose: &compose.Service{}}, a, image)
 

@@ -58,8 +58,8 @@ func databaseFolders(s compose.Service, image compose.Image) []string {
 	switch {
 	case !s.Database:
 		return nil
-	case image.Data != "": // the image's PGDATA
-		return []string{cmp.Or(s.App.Environment["PGDATA"], image.Data)}
+	case image.PGData != "": // the image's PGDATA
+		return []string{cmp.Or(s.App.Environment["PGDATA"], image.PGData)}
 	}
 	return slices.DeleteFunc(slices.Clone(image.Volumes), func(at string) bool { return at == "/data/configdb" }) // only a sharded MongoDB uses it
 }
@@ -74,7 +74,7 @@ type importSource struct {
 // importSourcesOf returns the settings for the whole volume, followed by the imports into its folders.
 func (f facts) importSourcesOf(v renderer.Volume) []importSource {
 	all := []importSource{{Storage: f.storageOf(v), adoptedRoot: f.builder.adoptedRootOf(v)}}
-	if len(f.builder.Input.Imported) == 0 {
+	if len(f.builder.Input.ImportedKeys) == 0 {
 		return all
 	}
 

@@ -23,7 +23,7 @@ func (f facts) storageOf(v renderer.Volume) Storage {
 	key := f.composeKeys[v.Common.Name()]
 	s := f.builder.VolumeSettings[key]
 	if s.ImportFrom == FromDocker {
-		s.ImportFrom = cmp.Or(f.builder.Project.InDocker[key], FromDocker)
+		s.ImportFrom = cmp.Or(f.builder.Project.DockerFolders[key], FromDocker)
 	}
 
 	s.ImportFrom = cmp.Or(s.ImportFrom, v.Common.Folder)
@@ -93,7 +93,7 @@ func (f facts) checkVolumeKey(key string, mounted map[string]renderer.Volume) er
 			s.UserKey, inner[at].volume.Path)
 	case inner[at].isServerFolder():
 		return refuse("volumes has %q, but that is %s, which no import changes. To make it a part of a volume, set %s", s.UserKey, inner[at].location,
-			compose.AdoptLine(append(slices.Clone(f.builder.Input.Adopted), inner[at].mountedFolder())))
+			compose.AdoptLine(append(slices.Clone(f.builder.Input.AdoptFolders), inner[at].mountedFolder())))
 	case s.Size != "" || s.Pool != "":
 		return refuse("volumes has %q, which is a folder in %s. Move its size and pool to %q", s.UserKey, inner[at].location,
 			f.builder.userVolumeName(f.composeKeys[inner[at].storageName()]))

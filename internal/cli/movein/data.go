@@ -75,7 +75,7 @@ func (r *resource) checkUndeclaredMounts(s compose.InspectedService) {
 // addImport sets import_from for a mount. An external volume becomes a volume of the stack, under the same name.
 func (r *resource) addImport(mnt mountInfo) {
 	r.importFrom[mnt.volumeKey()] = mnt.serverPath
-	r.input.Imported = append(r.input.Imported, compose.KeyOf(mnt.volumeKey()))
+	r.input.ImportedKeys = append(r.input.ImportedKeys, compose.KeyOf(mnt.volumeKey()))
 	if mnt.Kind == compose.ExternalMount {
 		r.composeOverride.child("volumes")[mnt.Source] = object{"external": false, "name": escapeDollars(mnt.Volume)}
 	}
@@ -84,7 +84,7 @@ func (r *resource) addImport(mnt mountInfo) {
 // shortenImports replaces the path in import_from with "docker" wherever the provider would find the same path by itself.
 func (r *resource) shortenImports() {
 	for key, source := range r.importFrom {
-		if usual := r.loaded.InDocker[compose.KeyOf(key)]; usual != "" && realPath(usual) == source {
+		if usual := r.loaded.DockerFolders[compose.KeyOf(key)]; usual != "" && realPath(usual) == source {
 			r.importFrom[key] = stack.FromDocker
 		}
 	}
@@ -95,8 +95,8 @@ func (r *resource) adopt(mnt mountInfo, folder string) {
 	if mnt.Source != mnt.serverPath { // the Compose file doesn't name the source by its resolved, absolute path
 		r.mountFromServer(mnt)
 	}
-	if !slices.Contains(r.input.Adopted, folder) {
-		r.input.Adopted = append(r.input.Adopted, folder)
+	if !slices.Contains(r.input.AdoptFolders, folder) {
+		r.input.AdoptFolders = append(r.input.AdoptFolders, folder)
 	}
 	if mnt.serverPath == folder && mnt.content == missingFolder {
 		r.todof("%s doesn't exist on this machine. Check that the server has it.", folder)

@@ -116,8 +116,8 @@ func (r *resource) arguments() object {
 	if len(r.composeOverride) > 0 {
 		all["contents"] = []any{asYAML(r.composeOverride)}
 	}
-	if len(in.Adopted) > 0 {
-		all["adopt_folders"] = listOf(in.Adopted)
+	if len(in.AdoptFolders) > 0 {
+		all["adopt_folders"] = listOf(in.AdoptFolders)
 	}
 	if in.DockerSocket != "" {
 		all["docker_socket"] = reference("homelabops_docker_socket.home.id")

@@ -80,7 +80,7 @@ func (r *resource) leaveOut(s compose.InspectedService) {
 	switch incompatibility := compose.IncompatibilityOf(s.Image); {
 	case incompatibility.IsNeedless:
 		r.input.Overrides[s.Name] = compose.Override{Skip: true}
-		r.notef("%s, because it %s. Instead, %s.", subject, incompatibility.Does, incompatibility.Instead)
+		r.notef("%s, because it %s. Instead, %s.", subject, incompatibility.Activity, incompatibility.Instead)
 	case len(s.NeedsProfile) > 0:
 		r.todof("%s. If you use it, add %s to COMPOSE_PROFILES in .env, and run this command again.", subject, s.NeedsProfile[0])
 	default:
@@ -117,7 +117,7 @@ func (r *resource) addService(s compose.InspectedService, m machine) {
 		r.input.Overrides[s.Name] = o
 	}
 
-	if s.NeedsCard {
+	if s.UsesHostNetwork {
 		r.input.HostNetwork.Parent = m.networkInterface
 		r.todof("Service %s gets an address of its own on your home network. Check that %s is the server's network card.", s.Name, m.networkInterface)
 	}

@@ -25,9 +25,9 @@ resource "homelabops_docker_socket" "home" {
 // connectDocker gives a service the emulated socket if it mounts Docker's. It rejects the resource if the image is known to need more than read access.
 func (r *resource) connectDocker(s compose.InspectedService, o *compose.Override) {
 	switch incompatibility := compose.IncompatibilityOf(s.Image); {
-	case incompatibility.Does != "" && (s.HasSocket || s.HasDockerHost): // Does says what the image needs beyond read access
+	case incompatibility.Activity != "" && (s.HasSocket || s.HasDockerHost): // Does says what the image needs beyond read access
 		o.Skip = true
-		r.refusef("service %s %s, which Docker's socket can't do on Incus. Instead, %s.", s.Name, incompatibility.Does, incompatibility.Instead)
+		r.refusef("service %s %s, which Docker's socket can't do on Incus. Instead, %s.", s.Name, incompatibility.Activity, incompatibility.Instead)
 	case s.HasSocket:
 		r.input.DockerSocket = socketID
 		r.notef("Service %s can list and describe containers through Docker's socket. It can't control them, or read their logs.", s.Name)

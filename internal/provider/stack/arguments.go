@@ -104,7 +104,7 @@ func (d *argumentReader) readNetwork() {
 		}
 	}
 
-	d.Input.Overlay = !d.config.Uplink.IsNull() // with an uplink, the stack gets an OVN network instead of a bridge
+	d.Input.UsesOverlay = !d.config.Uplink.IsNull() // with an uplink, the stack gets an OVN network instead of a bridge
 	if text := d.Text("subnet", d.config.Subnet); text != "" {
 		var err error
 		d.Input.Subnet, err = compose.ParseSubnet(text)

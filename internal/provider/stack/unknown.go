@@ -121,7 +121,7 @@ func (p *partialPlanner) planAssuming(ctx context.Context, changes bool) trialPl
 
 	// A variable that is assumed to stay the same uses its previous value. It remains unknown only if it has none.
 	names, _ := p.unknownVariables()
-	arguments.Input.Unknown = slices.DeleteFunc(names, func(name string) bool {
+	arguments.Input.UnknownNames = slices.DeleteFunc(names, func(name string) bool {
 		_, hasPriorValue := arguments.Input.Variables[name]
 		return name == "" || (hasPriorValue && !changes)
 	})

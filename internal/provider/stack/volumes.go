@@ -87,7 +87,7 @@ func (d *argumentReader) readVolumes(ctx context.Context) {
 			d.Refuse(at.AtName("import_from"), "Invalid volume", "import_from is %q. Write the absolute path of a folder on the Incus server, "+
 				"the path of a local file that ends with .tar, .tar.gz or .tgz, or \"docker\".", s.ImportFrom)
 		}
-		d.Input.Imported = append(d.Input.Imported, key)
+		d.Input.ImportedKeys = append(d.Input.ImportedKeys, key)
 	}
 }
 
@@ -101,6 +101,6 @@ func (d *argumentReader) readAdoptFolders() {
 				"Write the absolute path of a folder with data, such as /srv/appdata. "+
 				"The folders of the system, such as /etc and /run, can't become volumes.", folder)
 		}
-		d.Input.Adopted = append(d.Input.Adopted, path.Clean(folder))
+		d.Input.AdoptFolders = append(d.Input.AdoptFolders, path.Clean(folder))
 	}
 }

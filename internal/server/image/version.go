@@ -88,7 +88,7 @@ func FitsTag(ref version.Image, declared string) bool {
 	return declared != "" && (ref.Version == "" || version.SameMajor(noPolicy, ref.Version, declared))
 }
 
-// CheckStep returns an error if the policy forbids replacing instances of version from with version to. It also returns an error if the step
+// CheckUpgrade returns an error if the policy forbids replacing instances of version from with version to. It also returns an error if the step
 // needs a major upgrade, and none is planned. Unknown versions are allowed.
 func CheckStep(policy *version.Policy, from, to string, plansMajorUpgrade bool) error {
 	switch v := version.CheckStep(policy, from, to); {

@@ -49,8 +49,8 @@ func (r *reader) writtenFolders() (written []string) {
 	for _, config := range r.project.Services {
 		for _, m := range config.Volumes {
 			source := r.serverPath(m)
-			isFolder := SeemsFolder(source) || slices.Contains(r.Adopted, source)
-			if source != "" && containingFolder(source, r.Adopted) != "" && !m.ReadOnly && isFolder {
+			isFolder := SeemsFolder(source) || slices.Contains(r.AdoptFolders, source)
+			if source != "" && containingFolder(source, r.AdoptFolders) != "" && !m.ReadOnly && isFolder {
 				written = append(written, source)
 			}
 		}
@@ -61,7 +61,7 @@ func (r *reader) writtenFolders() (written []string) {
 // findAdopted decides which folders are volumes, and sets r.replacedFolders and r.adoptableFolders. The parent of an already copied folder is never
 // adopted, because a copy of the parent would contain stale data for that folder.
 func (r *reader) findAdopted() {
-	copied := slices.DeleteFunc(slices.Clone(r.Copied), func(folder string) bool { return containingFolder(folder, r.Adopted) == "" })
+	copied := slices.DeleteFunc(slices.Clone(r.CopiedFolders), func(folder string) bool { return containingFolder(folder, r.AdoptFolders) == "" })
 	notYetCopied := slices.DeleteFunc(r.writtenFolders(), func(source string) bool {
 		return slices.ContainsFunc(copied, func(folder string) bool { return app.PathIsWithin(folder, source) })
 	})
@@ -73,7 +73,7 @@ func (r *reader) findAdopted() {
 		r.notes.Addf("A new server would not restore a folder", "%s stays a volume, but no service mounts it for writing any more. "+
 			"If the stack has no other volume, undo that edit before you restore a lost server.", r.replacedFolders[0])
 	}
-	for _, folder := range r.Adopted {
+	for _, folder := range r.AdoptFolders {
 		if !slices.ContainsFunc(r.replacedFolders, func(source string) bool { return app.PathIsWithin(source, folder) }) {
 			r.notes.Addf("Argument has no effect", "adopt_folders has %s, but no service mounts a folder at or below it for writing.", folder)
 		}
@@ -173,7 +173,7 @@ func (r *reader) noteUnprotectedDatabases() {
 	}
 
 	var places []string
-	folders := slices.Clone(r.Adopted)
+	folders := slices.Clone(r.AdoptFolders)
 	for _, d := range r.unprotectedDatabases {
 		places = append(places, fmt.Sprintf("service %s keeps its data in %s", d.Service, d.Folder))
 		folders = append(folders, d.Folder)

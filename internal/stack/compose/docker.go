@@ -42,63 +42,63 @@ func imagePattern(names string) *regexp.Regexp {
 	return regexp.MustCompile(`(^|/)(` + names + `)([:@][^/]*)?$`)
 }
 
-// Misfit describes software that can't work with a read-only Docker socket.
-type Misfit struct {
-	Does    string // why it needs more, such as "creates containers"
-	Instead string // the alternative that messages recommend
+// Incompatibility describes software that can't work with a read-only Docker socket.
+type Incompatibility struct {
+	Activity string // why it needs more, such as "creates containers"
+	Instead  string // the alternative that messages recommend
 	// IsNeedless is set if the software only manages Docker itself, so that the user loses nothing by removing it.
 	IsNeedless bool
 }
 
 var incompatibleImages = []struct {
 	images *regexp.Regexp
-	Misfit
+	Incompatibility
 }{
 	{
 		imagePattern(`watchtower|ouroboros|wud|whats-up-docker`),
-		Misfit{"updates containers", "set follow_tags = true on each stack, and run `homelabops nightly`", true},
+		Incompatibility{"updates containers", "set follow_tags = true on each stack, and run `homelabops nightly`", true},
 	},
-	{imagePattern(`autoheal|deunhealth`), Misfit{"restarts containers", `set on_unhealthy = "restart" in the overrides of a service`, true}},
+	{imagePattern(`autoheal|deunhealth`), Incompatibility{"restarts containers", `set on_unhealthy = "restart" in the overrides of a service`, true}},
 	{
 		imagePattern(`portainer/[\w-]+|portainer(-[ce]e)?|dockge|yacht|docker-gc(-cron)?|komodo-periphery`),
-		Misfit{"controls containers", "use the command homelabops", true},
+		Incompatibility{"controls containers", "use the command homelabops", true},
 	},
-	{imagePattern(`dozzle|logspout`), Misfit{"reads the logs of containers", "use `homelabops logs`", true}},
-	{imagePattern(`docker-volume-backup`), Misfit{"stops containers", "give the stacks a homelabops_backup", false}},
+	{imagePattern(`dozzle|logspout`), Incompatibility{"reads the logs of containers", "use `homelabops logs`", true}},
+	{imagePattern(`docker-volume-backup`), Incompatibility{"stops containers", "give the stacks a homelabops_backup", false}},
 	{
 		imagePattern(`nextcloud(-releases)?/all-in-one`),
-		Misfit{"creates containers", "use the Compose file of its manual installation, or the image nextcloud", false},
+		Incompatibility{"creates containers", "use the Compose file of its manual installation, or the image nextcloud", false},
 	},
 	{
 		imagePattern(`gitlab-runner|act_runner|(forgejo|gitea)/runner|woodpecker-agent|drone-runner-docker|github-runner|pterodactyl/wings`),
-		Misfit{"creates containers", "run it on a virtual machine with Docker", false},
+		Incompatibility{"creates containers", "run it on a virtual machine with Docker", false},
 	},
-	{imagePattern(`sablier|ofelia|docker-crontab`), Misfit{
+	{imagePattern(`sablier|ofelia|docker-crontab`), Incompatibility{
 		"starts containers, or commands in them", "run its jobs as services of their stacks (" + app.ManualURL + "guides/stack-commands.md#run-a-scheduled-job)", false,
 	}},
 	{
 		imagePattern(`nginx-proxy|docker-gen|acme-companion|letsencrypt-nginx-proxy-companion`),
-		Misfit{"reads the variables of containers", "use a proxy that reads labels, such as Traefik, or one with a file of routes", false},
+		Incompatibility{"reads the variables of containers", "use a proxy that reads labels, such as Traefik, or one with a file of routes", false},
 	},
 }
 
 // IncompatibilityOf returns why an image can't work with a read-only Docker socket. It returns the zero value if no problem is known.
-func IncompatibilityOf(image string) Misfit {
+func IncompatibilityOf(image string) Incompatibility {
 	for _, known := range incompatibleImages {
 		if known.images.MatchString(image) {
-			return known.Misfit
+			return known.Incompatibility
 		}
 	}
-	return Misfit{}
+	return Incompatibility{}
 }
 
 // addSocket provides the read-only Docker socket at the container path at, or rejects the service if that isn't possible. key is the Compose key at which
 // errors are reported, and entry is what the user would list under ignore in the overrides to run the service without the socket.
 func (c *converter) addSocket(key, entry, at string) {
 	switch misfit := IncompatibilityOf(c.config.Image); {
-	case misfit.Does != "":
+	case misfit.Activity != "":
 		c.rejectIgnorable(key, entry, fmt.Sprintf("it %s, which Docker's socket can't do on Incus. Set skip = true in its overrides. Instead, %s",
-			misfit.Does, misfit.Instead))
+			misfit.Activity, misfit.Instead))
 	case c.DockerSocket == "":
 		c.rejectIgnorable(key, entry, `it needs Docker's socket. To let it read about all workloads, add resource "homelabops_docker_socket" "home" `+
 			`{ name = "home" }, and set docker_socket = homelabops_docker_socket.home.id in this stack`)
@@ -116,9 +116,9 @@ func (c *converter) addSocket(key, entry, at string) {
 func (c *converter) checkDockerHost() {
 	_, hasHost := c.config.Environment["DOCKER_HOST"]
 	misfit := IncompatibilityOf(c.config.Image)
-	if hasHost && misfit.Does != "" && c.DockerSocket != "" {
+	if hasHost && misfit.Activity != "" && c.DockerSocket != "" {
 		c.notes.Addf("Docker's socket only reads", "service %s %s, which a socket proxy on Incus can't do. "+
-			"Unless its DOCKER_HOST is a real Docker, set skip = true in its overrides. Instead, %s.", c.config.Name, misfit.Does, misfit.Instead)
+			"Unless its DOCKER_HOST is a real Docker, set skip = true in its overrides. Instead, %s.", c.config.Name, misfit.Activity, misfit.Instead)
 	}
 }
 

@@ -45,7 +45,7 @@ func KeyOf(name string) string {
 func (c *converter) addRelative(m mount) {
 	name, volume := path.Clean(filepath.ToSlash(m.Source)), renderer.CommonVolume{Empty: true}
 	key, displayName := relativeKey("dir-", name), explicitPath(name)
-	if !strings.HasPrefix(name, "~") && !slices.Contains(c.Imported, key) {
+	if !strings.HasPrefix(name, "~") && !slices.Contains(c.ImportedKeys, key) {
 		local := absPath(c.projectFolder, name)
 		info, err := os.Stat(local)
 		switch outsideErr := c.checkAllowed(local); {

@@ -48,7 +48,7 @@ func TestLargeFolderPointsToTheImport(t *testing.T) {
 	in := input(t, all)
 	_, err := Load(t.Context(), in)
 	equal(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), `volumes = { "./data" = { import_from =`), true)
-	in.Imported = []string{KeyOf("./data/")}
+	in.ImportedKeys = []string{KeyOf("./data/")}
 	equal(t, "files", len(load(t, in).Services[0].App.Volumes[0].Common.Files), 0)
 }
 

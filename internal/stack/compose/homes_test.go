@@ -123,8 +123,8 @@ func TestSoftwareThatControlsContainersThroughASocketProxyGetsAWarning(t *testin
 func TestAnAdoptionThatOnlyTheServerRemembersGetsAWarning(t *testing.T) {
 	for mount, want := range map[string]bool{"/srv/x:/data": false, "/srv/x:/data:ro": true} {
 		in := input(t, web("volumes: ['"+mount+"']"))
-		in.Adopted = []string{"/srv"}
-		in.Copied = []string{"/srv/x"}
+		in.AdoptFolders = []string{"/srv"}
+		in.CopiedFolders = []string{"/srv/x"}
 		equal(t, mount, strings.Contains(notes(load(t, in)), "before you restore a lost server"), want)
 	}
 }

@@ -19,11 +19,11 @@ import (
 
 // Image holds the facts about a service's image that a stack needs. It is stored, so its JSON names must not change; see app.Format.
 type Image struct {
-	Digest  string   `json:"digest"`
-	Volumes []string `json:"volumes,omitempty"`
-	Checked bool     `json:"checked,omitempty"` // the image has a HEALTHCHECK
-	Port    int      `json:"port,omitempty"`    // first exposed TCP port
-	Data    string   `json:"data,omitempty"`    // value of PGDATA
+	Digest         string   `json:"digest"`
+	Volumes        []string `json:"volumes,omitempty"`
+	HasHealthCheck bool     `json:"checked,omitempty"` // the image has a HEALTHCHECK
+	Port           int      `json:"port,omitempty"`    // first exposed TCP port
+	PGData         string   `json:"data,omitempty"`    // value of PGDATA
 	version.Database
 
 	NoServer bool `json:"no_server,omitempty"` // the image contains a database, but its default command doesn't start the server
@@ -31,8 +31,8 @@ type Image struct {
 
 // ImageOf summarizes the configuration of an image.
 func ImageOf(config *app.ImageConfig) Image {
-	i := Image{Digest: config.Digest, Volumes: config.Volumes, Checked: config.Health != nil, Database: version.DatabaseOf(config.Env)}
-	i.Data = config.Env["PGDATA"]
+	i := Image{Digest: config.Digest, Volumes: config.Volumes, HasHealthCheck: config.Health != nil, Database: version.DatabaseOf(config.Env)}
+	i.PGData = config.Env["PGDATA"]
 	i.NoServer = i.Software != "" && isNonServerCommand(slices.Concat(config.Entrypoint, config.Command))
 	if len(config.TCPPorts) > 0 {
 		i.Port = config.TCPPorts[0]
@@ -54,9 +54,9 @@ func (s Service) RunsNoServer(image Image) bool {
 	return image.NoServer && !s.Database
 }
 
-// CheckStep returns an error if changing from image i to next would run a database with a different major version than its data has. accepted is the
+// CheckUpgrade returns an error if changing from image i to next would run a database with a different major version than its data has. accepted is the
 // version that the user has allowed in the overrides.
-func (i Image) CheckStep(service string, next Image, accepted string) error {
+func (i Image) CheckUpgrade(service string, next Image, accepted string) error {
 	if why := i.StackRefusal(next.Database, accepted, service); why != "" {
 		return errors.New(why)
 	}
@@ -114,7 +114,7 @@ func (s Service) WithImage(image Image) (a renderer.App, gate Gate) {
 	case s.isCheckDisabled:
 		a.IgnoresImageCheck = true
 		gate.Text = "it keeps running"
-	case image.Checked:
+	case image.HasHealthCheck:
 		gate.Text = "the image's HEALTHCHECK passes"
 	case s.firstTCPPort != 0:
 		a.Health = &renderer.Health{TCP: &renderer.TCPProbe{Port: s.firstTCPPort}}

@@ -36,16 +36,16 @@ type Inspection struct {
 
 // InspectedService describes one service in an Inspection.
 type InspectedService struct {
-	Name, Image   string
-	Replicas      int
-	Builds        bool
-	GPU           GPU
-	HasSocket     bool     // the service mounts Docker's socket
-	HasDockerHost bool     // the service sets DOCKER_HOST
-	NeedsCard     bool     // the service uses network_mode: host, so it needs HostNetwork.Parent
-	NeedsProfile  []string // the service's profiles, if none of them is active
-	VolumesFrom   []string
-	Mounts        []Mount
+	Name, Image     string
+	Replicas        int
+	Builds          bool
+	GPU             GPU
+	HasSocket       bool     // the service mounts Docker's socket
+	HasDockerHost   bool     // the service sets DOCKER_HOST
+	UsesHostNetwork bool     // the service uses network_mode: host, so it needs HostNetwork.Parent
+	NeedsProfile    []string // the service's profiles, if none of them is active
+	VolumesFrom     []string
+	Mounts          []Mount
 }
 
 // Mount is an entry of a service's volumes, other than a tmpfs.
@@ -149,7 +149,7 @@ var pathLikeVariable = regexp.MustCompile(`(?i)^\w*(=[./~]|(file|path|dir|folder
 func (r *reader) inspectService(config types.ServiceConfig) InspectedService {
 	s := InspectedService{Name: config.Name, Image: config.Image, Replicas: config.GetScale(), Builds: config.Build != nil}
 	s.NeedsProfile = r.project.DisabledServices[config.Name].Profiles
-	s.NeedsCard = config.NetworkMode == "host"
+	s.UsesHostNetwork = config.NetworkMode == "host"
 	s.GPU, _ = gpuOf(config)
 	s.HasSocket = config.UseAPISocket || slices.ContainsFunc(config.Volumes, isSocketMount)
 	_, s.HasDockerHost = config.Environment["DOCKER_HOST"]

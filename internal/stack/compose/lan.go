@@ -64,7 +64,7 @@ func (c *converter) readLAN() {
 	switch {
 	case len(networks) > 1:
 		c.reject(key, `it has several macvlan networks. Keep one, and add devices of type "nic" in overrides for the others`)
-	case c.Overlay:
+	case c.UsesOverlay:
 		c.rejectIgnorable(key, key, "a stack on an overlay can't join the home network. Remove uplink")
 	case c.App.Replicas > 1:
 		c.reject(key, "several replicas can't have one address on the home network. Run one replica")

@@ -41,8 +41,8 @@ type Setting struct {
 	Since Level  // the first Level that honours it
 }
 
-// Above returns the project's settings that are ignored at the given level, sorted by the level that introduced them.
-func (p *Project) Above(level Level) []Setting {
+// IgnoredAt returns the project's settings that are ignored at the given level, sorted by the level that introduced them.
+func (p *Project) IgnoredAt(level Level) []Setting {
 	ignored := slices.DeleteFunc(slices.Clone(p.Settings), func(s Setting) bool { return s.Since <= level })
 	slices.SortStableFunc(ignored, func(a, b Setting) int { return cmp.Compare(a.Since, b.Since) })
 	return ignored

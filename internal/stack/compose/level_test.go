@@ -13,5 +13,5 @@ func TestKeyOfALaterLevelIsRemovedBeforeTheConversion(t *testing.T) {
 	ignoring, lacking := load(t, with), load(t, without)
 	equal(t, "limits", ignoring.Services[0].App.Limits, lacking.Services[0].App.Limits)
 	equal(t, "digests of the keys", ignoring.Services[0].Keys, lacking.Services[0].Keys)
-	equal(t, "waiting", ignoring.Above(Latest-1), []Setting{{"mem_limit of web", Latest}})
+	equal(t, "waiting", ignoring.IgnoredAt(Latest-1), []Setting{{"mem_limit of web", Latest}})
 }

@@ -113,7 +113,7 @@ func (r *reader) load(ctx context.Context) (*Project, error) {
 	notes := slices.Concat(r.ignoredNotes(), r.differenceNotes(services), r.notes)
 	return &Project{
 		Services: services, Digest: projectDigest(services), Notes: notes, Folders: r.volumeFolders, Env: r.env, Settings: r.levelSettings,
-		Absent: r.missingFolders, Overlays: r.overlayNetworks(), Inactive: r.inactiveProfiles(), InDocker: r.dockerFolders,
+		MissingFolders: r.missingFolders, Overlays: r.overlayNetworks(), InactiveProfiles: r.inactiveProfiles(), DockerFolders: r.dockerFolders,
 		NestsPWD: hasNestedFiles && (r.anyFileContains("$PWD") || r.anyFileContains("${PWD")),
 	}, nil
 }

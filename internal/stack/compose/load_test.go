@@ -317,12 +317,12 @@ func TestTheGateFollowsFileAndImage(t *testing.T) {
 		image Image
 		want  string
 	}{
-		{"healthcheck: {test: [CMD, ok]}", Image{Checked: true}, "its health check passes"},
-		{"ports: ['80:81']", Image{Checked: true}, "the image's HEALTHCHECK passes"},
+		{"healthcheck: {test: [CMD, ok]}", Image{HasHealthCheck: true}, "its health check passes"},
+		{"ports: ['80:81']", Image{HasHealthCheck: true}, "the image's HEALTHCHECK passes"},
 		{"ports: ['53:53/udp', '80:81']", Image{Port: 22}, "it listens on port 81"},
 		{"user: a", Image{Port: 22}, "it listens on the image's port 22"},
 		{"entrypoint: /cron.sh", Image{Port: 80}, "it keeps running"},
-		{"healthcheck: {disable: true}", Image{Checked: true}, "it keeps running"},
+		{"healthcheck: {disable: true}", Image{HasHealthCheck: true}, "it keeps running"},
 	} {
 		_, gate := load(t, input(t, web("restart: always", c.line))).Services[0].WithImage(c.image)
 		equal(t, c.line, gate.Text, c.want)
@@ -384,6 +384,6 @@ func TestANewMajorVersionOfADatabaseNeedsConsent(t *testing.T) {
 		{of("MARIADB_VERSION", "1:11.4.2+maria"), of("MARIADB_VERSION", "1:11.4.3+maria"), "", false},
 		{of("MARIADB_VERSION", "1:11.4.2+maria"), of("MARIADB_VERSION", "1:11.8.3+maria"), "", true},
 	} {
-		equal(t, fmt.Sprint(c), c.from.CheckStep("db", c.to, c.accepted) != nil, c.refused)
+		equal(t, fmt.Sprint(c), c.from.CheckUpgrade("db", c.to, c.accepted) != nil, c.refused)
 	}
 }

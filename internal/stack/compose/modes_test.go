@@ -70,7 +70,7 @@ networks: {edge: {external: true}}`)
 	equal(t, "may start early", serviceOf(t, in, "b").Loose, nil)
 	equal(t, "lends", vpn.App.Container.Options.Network.Lends, launcher.LendsWhenHealthy)
 	equal(t, "is never replaced alone", vpn.Followed, true)
-	equal(t, "unguarded", []bool{vpn.Unguarded(Image{}), vpn.Unguarded(Image{Checked: true})}, []bool{true, false})
+	equal(t, "unguarded", []bool{vpn.LacksTunnelCheck(Image{}), vpn.LacksTunnelCheck(Image{HasHealthCheck: true})}, []bool{true, false})
 	_, gate := vpn.WithImage(Image{})
 	equal(t, "gate", gate.Text, "it keeps running")
 }

@@ -68,9 +68,9 @@ func (s Service) Backends() Backends {
 	return b
 }
 
-// Alone classifies the service without regard to other stacks, which may not have been deployed yet. page.Relay means that the service only forwards
+// DefaultRole classifies the service without regard to other stacks, which may not have been deployed yet. page.Relay means that the service only forwards
 // requests, and page.Gateway that it may forward some.
-func (b Backends) Alone() page.Proxy {
+func (b Backends) DefaultRole() page.Proxy {
 	if b.isDedicatedProxy {
 		return page.Relay
 	}
@@ -80,9 +80,9 @@ func (b Backends) Alone() page.Proxy {
 	return page.NoProxy
 }
 
-// For classifies the service as a proxy for one particular service of another stack. names are that backend's host names on the networks that the two
+// RoleFor classifies the service as a proxy for one particular service of another stack. names are that backend's host names on the networks that the two
 // share, and ports are its published ports. In doubt, For chooses the weaker role, because the page check tolerates more errors from a proxy.
-func (b Backends) For(names []string, ports []app.Published) page.Proxy {
+func (b Backends) RoleFor(names []string, ports []app.Published) page.Proxy {
 	hasName := slices.ContainsFunc(names, func(name string) bool { return b.hosts[strings.ToLower(name)] })
 	hasPort := slices.ContainsFunc(ports, func(p app.Published) bool { return b.ports[strconv.Itoa(p.Listen)] })
 	mentionsBackend := hasName || hasPort

@@ -29,7 +29,7 @@ func (c *converter) readNetwork() {
 		c.rejectIgnorable("network_mode", "network_mode", fmt.Sprintf("network_mode is %q, but the stack has no such container. "+
 			"Add the Compose file with that container to the stack's `files`", mode))
 	case mode == "none":
-		if c.Overlay {
+		if c.UsesOverlay {
 			c.rejectIgnorable("network_mode", "network_mode", `network_mode is "none", but on an overlay each service reaches the others. Remove uplink`)
 		}
 	default:

@@ -88,7 +88,7 @@ func (c *converter) readNetworkSharing() {
 
 	lender := c.networkOwner(name)
 	switch {
-	case c.Overlay:
+	case c.UsesOverlay:
 		c.reject("network_mode", "services on an overlay can't share a network. Remove uplink")
 	case c.App.Replicas > 1, c.Deploy.Global:
 		c.reject("network_mode", "several replicas can't share a network with another service. Run one replica")
@@ -129,11 +129,11 @@ func (c *converter) readNetworkSharing() {
 	c.App.Devices["eth0"] = map[string]string{"type": "none"}
 }
 
-// Unguarded reports whether other services wait for this service's network, such as a VPN tunnel, although the service has no health check that shows
+// LacksTunnelCheck reports whether other services wait for this service's network, such as a VPN tunnel, although the service has no health check that shows
 // when the network is ready.
-func (s Service) Unguarded(image Image) bool {
+func (s Service) LacksTunnelCheck(image Image) bool {
 	ownCheck := s.App.Health != nil && s.App.Health.Exec != nil
-	return s.App.Container.Options.Network.Lends == launcher.LendsWhenHealthy && !ownCheck && (s.isCheckDisabled || !image.Checked)
+	return s.App.Container.Options.Network.Lends == launcher.LendsWhenHealthy && !ownCheck && (s.isCheckDisabled || !image.HasHealthCheck)
 }
 
 // noteGluetunFirewall warns if the firewall of the VPN client Gluetun would block traffic to services on other bridges, and suggests the setting that

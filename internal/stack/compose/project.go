@@ -45,24 +45,24 @@ type Input struct {
 	Files    []string // Compose files; later files override earlier ones
 	Contents []string // inline Compose files, which are applied after Files
 	EnvFiles []string // read instead of .env; later files override earlier ones
-	// Adopted is the argument adopt_folders. Folders of the server at or below these paths become volumes if a service writes to them.
-	Adopted []string
+	// AdoptFolders is the argument adopt_folders. Folders of the server at or below these paths become volumes if a service writes to them.
+	AdoptFolders []string
 	// Root is the folder of the Terraform configuration. Files are only read from it and from the folders that contain Files.
-	Root      string
-	Variables map[string]string
-	Unknown   []string // variables that are unknown at plan time; Variables may hold their previous values
-	Secrets   []string // variables whose value is replaced with a renderer.SecretPlaceholder
-	Overrides map[string]Override
-	ShareSafe map[string]string // by volume key: the user's reason why several instances may write to the volume
-	// Copied lists the adopted folders that have already been copied into volumes. Such a folder remains a volume for as long as Adopted covers it,
+	Root         string
+	Variables    map[string]string
+	UnknownNames []string // variables that are unknown at plan time; Variables may hold their previous values
+	Secrets      []string // variables whose value is replaced with a renderer.SecretPlaceholder
+	Overrides    map[string]Override
+	ShareSafe    map[string]string // by volume key: the user's reason why several instances may write to the volume
+	// CopiedFolders lists the adopted folders that have already been copied into volumes. Such a folder remains a volume for as long as Adopted covers it,
 	// regardless of how the services mount it.
-	Copied []string
-	// Imported lists the keys (see KeyOf) of the volumes whose data is imported from elsewhere. Their local folders are not read.
-	Imported    []string
-	Subnet      netip.Prefix // subnet of the main bridge, as returned by ParseSubnet; takes precedence over the files
-	Overlay     bool         // the stack has the argument uplink, and so uses one overlay network instead of bridges
-	HostNetwork HostNetwork
-	Project     string // Incus project
+	CopiedFolders []string
+	// ImportedKeys lists the keys (see KeyOf) of the volumes whose data is imported from elsewhere. Their local folders are not read.
+	ImportedKeys []string
+	Subnet       netip.Prefix // subnet of the main bridge, as returned by ParseSubnet; takes precedence over the files
+	UsesOverlay  bool         // the stack has the argument uplink, and so uses one overlay network instead of bridges
+	HostNetwork  HostNetwork
+	Project      string // Incus project
 	// DockerSocket is the ID of the homelabops_docker_socket that serves mounts of Docker's socket. If it is empty, such mounts are rejected.
 	DockerSocket string
 	// SharesSecretLabels allows clients of the Incus project's Docker sockets to read labels that contain secrets.
@@ -97,21 +97,21 @@ const (
 
 // Project holds the services of a stack, as read from its files.
 type Project struct {
-	Services []Service // in start order: each service comes after its dependencies
-	Digest   string    // hash of the configuration of all services
-	Notes    app.Warnings
-	Folders  map[string]string // by volume key: the relative path or adopted folder that the volume replaces
-	InDocker map[string]string // by volume key: the folder in which Docker stores the named volume
-	Env      Env
-	Overlays []string // keys of the networks with the driver overlay
-	Inactive []string // profiles of the services that no active profile enables
-	Guesses  Guesses
-	NestsPWD bool // the project uses $PWD and includes or extends files, so Input.PWDOfFile may matter
+	Services         []Service // in start order: each service comes after its dependencies
+	Digest           string    // hash of the configuration of all services
+	Notes            app.Warnings
+	Folders          map[string]string // by volume key: the relative path or adopted folder that the volume replaces
+	DockerFolders    map[string]string // by volume key: the folder in which Docker stores the named volume
+	Env              Env
+	Overlays         []string // keys of the networks with the driver overlay
+	InactiveProfiles []string // profiles of the services that no active profile enables
+	Guesses          Guesses
+	NestsPWD         bool // the project uses $PWD and includes or extends files, so Input.PWDOfFile may matter
 	// Settings lists the settings in the files that earlier releases ignored.
 	Settings []Setting
-	// Absent holds, by volume key, an error for each mounted folder that is missing and must not be created. The caller reports the error only if the
+	// MissingFolders holds, by volume key, an error for each mounted folder that is missing and must not be created. The caller reports the error only if the
 	// volume doesn't exist either.
-	Absent map[string]error
+	MissingFolders map[string]error
 }
 
 // Env describes the project's .env file, or the Input.EnvFiles that replace it.

@@ -214,11 +214,11 @@ func (r *reader) assignSegments(services []Service) {
 			}
 
 			switch {
-			case r.Overlay && isCustomLayout:
+			case r.UsesOverlay && isCustomLayout:
 				r.noteIgnoredFor(s.Name, "networks", "an overlay is one network with a way out, which no other stack can join")
 			case isCustomLayout:
 				s.Segment, s.Keys[segmentKey] = segment, digest(segment.Networks, segment.Internal, segment.Gateway.String())
-			case !r.Overlay:
+			case !r.UsesOverlay:
 				s.Segment = segment
 			}
 		}

@@ -114,7 +114,7 @@ func (c *converter) readUpdateConfig(u types.UpdateConfig, written any) {
 		c.noteIgnored("deploy.update_config", "only order: start-first replaces the replicas one by one")
 		return
 	}
-	if c.Overlay {
+	if c.UsesOverlay {
 		c.noteIgnored("deploy.update_config", "with uplink, a service has one address")
 		return
 	}

@@ -50,13 +50,13 @@ type guessState struct {
 // setUnknownMarkers sets each unknown variable to its marker.
 func (r *reader) setUnknownMarkers() {
 	r.guesses.previousValues = r.Variables
-	if len(r.Unknown) == 0 {
+	if len(r.UnknownNames) == 0 {
 		return
 	}
 
 	r.Variables = map[string]string{}
 	maps.Copy(r.Variables, r.guesses.previousValues)
-	for _, name := range r.Unknown {
+	for _, name := range r.UnknownNames {
 		r.Variables[name] = unknownMarker(name)
 	}
 }
@@ -84,7 +84,7 @@ func (r *reader) substituteUnknown(written string, lookUp template.Mapping) (str
 	marker := "" // the marker of an unknown variable that written uses, if any
 	text, err := template.SubstituteWithOptions(written, func(name string) (string, bool) {
 		value, set := lookUp(name)
-		if len(r.Unknown) > 0 && anyMarker.MatchString(value) {
+		if len(r.UnknownNames) > 0 && anyMarker.MatchString(value) {
 			marker = anyMarker.FindString(value)
 		}
 		return value, set
@@ -156,7 +156,7 @@ func (r *reader) withoutMarkers(text string) string {
 // profilesVariable returns the value of COMPOSE_PROFILES, or its previous value if it is unknown.
 func (r *reader) profilesVariable() string {
 	text := r.variables["COMPOSE_PROFILES"]
-	if len(r.Unknown) == 0 || !anyMarker.MatchString(text) {
+	if len(r.UnknownNames) == 0 || !anyMarker.MatchString(text) {
 		return text
 	}
 
@@ -174,7 +174,7 @@ func (r *reader) wrapIfUnsure(err error) error {
 
 // assumeChangeOfUnknown marks the services that use unknown variables as changed. It marks all services if the set of services itself is uncertain.
 func (r *reader) assumeChangeOfUnknown(p *Project) {
-	if len(r.Unknown) == 0 {
+	if len(r.UnknownNames) == 0 {
 		return
 	}
 
