@@ -239,7 +239,7 @@ func (f facts) hasLocalVolumes() bool {
 func (c *forecaster) lacksBridge(a renderer.App) bool {
 	usesNetwork := func(m network.Member) bool { return c.facts.builder.Network.ForBridge(m.Bridge).Name() == a.Network }
 	// Former is the network layout before the apply. If it is Partial, it lacks the services on an offline node, so it can't show that a bridge is new.
-	return !c.deployment.Partial && !slices.ContainsFunc(c.deployment.Former, usesNetwork)
+	return !c.deployment.IsFormerPartial && !slices.ContainsFunc(c.deployment.FormerLayout, usesNetwork)
 }
 
 // checkBridges warns about subnets of the stack that are already in use.

@@ -38,11 +38,11 @@ type serviceRequest struct {
 
 // requests builds the requests of the stack. Plans and applies both use it, so they check the same requests.
 func (f facts) requests() requests {
-	d := deploy.Stack{Network: f.builder.Network, Former: f.deployed.services.Layout(), Pools: f.builder.pools(f.deployed.services)}
+	d := deploy.Stack{Network: f.builder.Network, FormerLayout: f.deployed.services.Layout(), Pools: f.builder.pools(f.deployed.services)}
 	if f.builder.cluster != nil {
 		d.OnCluster = true
-		d.Partial = f.change.abandonsNode() || len(f.builder.lostNodes) > 0 // d.Former lacks the services on those nodes
-		d.Fenced = f.fencedNodes()
+		d.IsFormerPartial = f.change.abandonsNode() || len(f.builder.lostNodes) > 0 // d.Former lacks the services on those nodes
+		d.FencedNodes = f.fencedNodes()
 	}
 
 	var warnings app.Warnings
@@ -81,7 +81,7 @@ func (f facts) requests() requests {
 
 // importsInDowntime reports whether any import has to run while the services are stopped.
 func importsInDowntime(all []deploy.Import) bool {
-	return slices.ContainsFunc(all, func(i deploy.Import) bool { return i.Stopped })
+	return slices.ContainsFunc(all, func(i deploy.Import) bool { return i.WaitsForStop })
 }
 
 // volumeTags returns the tags to set on each volume after a successful apply, keyed by volume name. An empty value removes the tag.
@@ -113,7 +113,7 @@ func (f facts) volumeTags(copied map[string]map[string]string, imports []deploy.
 		}
 	}
 	for _, i := range imports {
-		if i.Stopped {
+		if i.WaitsForStop {
 			tag(i.Volume.Common.Name(), app.KeyImporting, "")
 		}
 	}

@@ -26,7 +26,7 @@ func (f facts) planShared(wants []plan.Request, remounts []remount) deploy.Share
 
 	wants = slices.DeleteFunc(slices.Clone(wants), isRemovedOrStopped)
 	shared := deploy.Shared{Export: f.builder.SharedStorage, Volumes: f.sharedVolumes(wants, remounts)}
-	shared.New = f.newFolders(wants, shared.Volumes)
+	shared.NewFolders = f.newFolders(wants, shared.Volumes)
 	for _, n := range f.builder.cluster.Nodes {
 		isUsed := !slices.Contains(f.builder.DrainNodes, n.Name) || len(f.builder.placement.ServicesOn(n.Name)) > 0
 		if n.Online() && isUsed {
@@ -37,8 +37,8 @@ func (f facts) planShared(wants []plan.Request, remounts []remount) deploy.Share
 	arrives := func(s ServiceChange) bool {
 		return len(s.Want.App.Container.Options.SharedVolumes) > 0 && (s.Plan.Has(plan.Create) || s.leavesNode())
 	}
-	shared.Arrives = f.change.priorState == nil || slices.ContainsFunc(f.change.Services, arrives)
-	shared.Starts = f.change.priorState == nil || f.change.GetsNewInstances() || f.change.Repairs() || f.change.usesRestorePoint()
+	shared.HasNewReplica = f.change.priorState == nil || slices.ContainsFunc(f.change.Services, arrives)
+	shared.StartsInstance = f.change.priorState == nil || f.change.GetsNewInstances() || f.change.Repairs() || f.change.usesRestorePoint()
 	return shared
 }
 
@@ -46,9 +46,9 @@ func (f facts) planShared(wants []plan.Request, remounts []remount) deploy.Share
 func (f facts) sharedVolumes(wants []plan.Request, remounts []remount) (all []deploy.SharedVolume) {
 	folders := f.builder.sharedFolders()
 	for _, key := range slices.Sorted(maps.Keys(folders)) {
-		v := deploy.SharedVolume{Folder: folders[key], Named: f.builder.Project.Volume(key).Named, Written: f.builder.userVolumeName(key)}
-		v.ByName = f.builder.folderByName(v.Named) // Named is the volume's name in Docker
-		v.Left = f.formerFolders(v.Folder)
+		v := deploy.SharedVolume{Folder: folders[key], DockerName: f.builder.Project.Volume(key).Named, ConfigKey: f.builder.userVolumeName(key)}
+		v.FolderByName = f.builder.folderByName(v.DockerName) // Named is the volume's name in Docker
+		v.FormerFolders = f.formerFolders(v.Folder)
 		v.Start = f.expectedDataIn(v.Folder, remounts)
 		v.Start.AcceptedMark = f.builder.VolumeSettings[key].AcceptData
 

@@ -89,7 +89,7 @@ func (f facts) importSourcesOf(v renderer.Volume) []importSource {
 // importOf returns the last import that fills the location, or nil if there is none.
 func (p storagePlan) importOf(at location) *deploy.Import {
 	for n, i := range slices.Backward(p.imports) {
-		if i.Volume.Common.Name() == at.storageName() && app.PathIsWithin(at.folder, cmp.Or(i.Inside, "/")) {
+		if i.Volume.Common.Name() == at.storageName() && app.PathIsWithin(at.folder, cmp.Or(i.Subfolder, "/")) {
 			return &p.imports[n]
 		}
 	}
@@ -105,7 +105,7 @@ func (f facts) withDataChecks(p storagePlan) storagePlan {
 	}
 
 	for _, d := range slices.DeleteFunc(f.nestedImageVolumes(), f.needsNoImport) {
-		if i := p.importOf(d.location); i != nil && i.Inside != d.folder { // only a parent folder is imported
+		if i := p.importOf(d.location); i != nil && i.Subfolder != d.folder { // only a parent folder is imported
 			p.warnings.Addf(notImportedTitle, "Docker keeps %s of service %s in an anonymous volume, which is not in %s. If that has data, %s.",
 				d.containerPath, d.service, i.From, f.stepsToImport(d))
 		}
@@ -115,7 +115,7 @@ func (f facts) withDataChecks(p storagePlan) storagePlan {
 		if i := p.importOf(d.location); i != nil {
 			refusal := remount{service: d.service, mountPath: d.containerPath}.refusal(
 				"has no files after the import, so the database would start empty", f.stepsToImport(d))
-			i.Needs = append(i.Needs, deploy.Folder{Path: d.folder, Refusal: fmt.Errorf("service %q: %w", d.service, refusal)})
+			i.NeededFolders = append(i.NeededFolders, deploy.Folder{Path: d.folder, Refusal: fmt.Errorf("service %q: %w", d.service, refusal)})
 		} else if _, exists := f.deployed.volumes[d.storageName()]; d.inStackVolume() && !exists {
 			p.warnings.Addf(notImportedTitle, "the database of service %s starts empty, because no import fills %s. If it has data in Docker, %s.",
 				d.service, d.containerPath, f.stepsToImport(d))

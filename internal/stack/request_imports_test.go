@@ -12,7 +12,7 @@ import (
 func TestWhichDataAnImportLeavesOut(t *testing.T) {
 	top := deploy.Import{Volume: inVolume("data").volume, From: "/srv"}
 	inner, other := top, deploy.Import{Volume: inVolume("other").volume}
-	inner.Inside = "/db"
+	inner.Subfolder = "/db"
 
 	for _, c := range []struct {
 		what          string
@@ -55,7 +55,7 @@ func TestWhichDataAnImportLeavesOut(t *testing.T) {
 		}
 
 		got := f.withDataChecks(storagePlan{imports: c.imports})
-		checks := len(got.imports) > 0 && len(got.imports[0].Needs) > 0
+		checks := len(got.imports) > 0 && len(got.imports[0].NeededFolders) > 0
 		if (len(got.warnings) > 0) != c.warns || checks != c.checks {
 			t.Errorf("%s: it checks the import: %t, and warns: %v", c.what, checks, got.warnings)
 		}

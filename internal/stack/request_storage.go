@@ -130,7 +130,7 @@ func (f facts) planVolume(v renderer.Volume, s importSource, remounts []remount)
 		p.refusal = refuse("import_from of %q is %q, but that is only for a named volume. Write the absolute path of its folder", s.UserKey, FromDocker)
 	// Repeat the import of a failed update, or import a folder that running services still write to.
 	case s.ImportFrom != "" && f.deployed.isUnfinishedImport(stored), s.ImportFrom != "" && !exists && mustWaitForStop:
-		return f.planImportInDowntime(deploy.Import{Volume: v, From: s.ImportFrom, Inside: s.targetFolder, Top: s.adoptedRoot, Exists: exists}, s.UserKey)
+		return f.planImportInDowntime(deploy.Import{Volume: v, From: s.ImportFrom, Subfolder: s.targetFolder, AdoptRoot: s.adoptedRoot, VolumeExists: exists}, s.UserKey)
 	case f.deployed.isUnfinishedImport(stored):
 		p.warnings.Addf("Import is unfinished", "volume %s has what the import of a failed update has copied, which may be outdated or incomplete. "+
 			"To copy again, set import_from. To start empty, give the volume another name.", name)
@@ -147,7 +147,7 @@ func (f facts) planVolume(v renderer.Volume, s importSource, remounts []remount)
 	case slices.Contains(f.missingArchives, s.ImportFrom):
 		p.refusal = refuse("import_from of %q is %s, but the machine that runs Terraform has no such file", s.UserKey, s.ImportFrom)
 	case s.ImportFrom != "":
-		p.imports = append(p.imports, deploy.Import{Volume: v, From: s.ImportFrom, Inside: s.targetFolder, Top: s.adoptedRoot})
+		p.imports = append(p.imports, deploy.Import{Volume: v, From: s.ImportFrom, Subfolder: s.targetFolder, AdoptRoot: s.adoptedRoot})
 		what := "the new volume " + name
 		if s.targetFolder != "" {
 			what = "a folder in " + what
@@ -178,12 +178,12 @@ func (f facts) mayWriteToSource(source, volumeName string, remounts []remount) b
 
 // planImportInDowntime plans an import that runs while the stack's services are stopped. written is the user's name for the volume.
 func (f facts) planImportInDowntime(i deploy.Import, written string) (p storagePlan) {
-	i.Stopped = true
+	i.WaitsForStop = true
 	p.imports = []deploy.Import{i}
 
 	text := fmt.Sprintf("%s is volume %s, and gets a copy of %s while all services are stopped, which adds to the downtime. "+
 		"The source stays as it is, and a failed update returns to it.", written, i.Volume.Common.Name(), i.From)
-	if i.Top != "" {
+	if i.AdoptRoot != "" {
 		text += " " + staleFolderText
 	}
 	if f.builder.Policy.Rehearse {

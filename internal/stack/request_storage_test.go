@@ -110,7 +110,7 @@ func TestHowAVolumeGetsItsData(t *testing.T) {
 		p := f.planVolume(f.volume, f.source, f.remounts)
 		does, said := "", ""
 		for _, one := range p.imports {
-			does = map[bool]string{false: imports, true: importsStopped}[one.Stopped]
+			does = map[bool]string{false: imports, true: importsStopped}[one.WaitsForStop]
 		}
 		for _, one := range p.warnings {
 			said += one.Title + ": " + one.Text + "|"

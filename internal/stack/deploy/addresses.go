@@ -82,7 +82,7 @@ func chooseAddress(slot network.Slot, current *inventory.Instance, startsAlongsi
 func (s Stack) ensureAddressAndFence(ctx context.Context, e *rollout.Engine, project inventory.Project, i *inventory.Instance, address netip.Addr) error {
 	fence := app.FenceName(s.Network.Project, s.Network.Owner, i.Node)
 	needsAddress := address.IsValid() && !inventory.FixedAddress(i.Devices).IsValid()
-	needsFence := slices.Contains(s.Fenced, i.Node) && !slices.ContainsFunc(project.Instances, func(raw incus.Instance) bool {
+	needsFence := slices.Contains(s.FencedNodes, i.Node) && !slices.ContainsFunc(project.Instances, func(raw incus.Instance) bool {
 		return raw.Name == i.Name && slices.Contains(raw.Profiles, fence)
 	})
 	if !needsAddress && !needsFence {

@@ -38,15 +38,15 @@ import (
 type Import struct {
 	Volume renderer.Volume
 	From   string // the source: a local tar file, or a folder on the server
-	// Inside is the target folder within the volume; empty means the whole volume. An import with Inside runs after any import of the whole volume.
-	Inside string
-	// Needs lists the folders of the volume that must contain files after the import.
-	Needs []Folder
-	// Top is the entry of adopt_folders that From belongs to, if any. As long as Top contains a file, which shows that its disk is mounted, From may be
+	// Subfolder is the target folder within the volume; empty means the whole volume. An import with Inside runs after any import of the whole volume.
+	Subfolder string
+	// NeededFolders lists the folders of the volume that must contain files after the import.
+	NeededFolders []Folder
+	// AdoptRoot is the entry of adopt_folders that From belongs to, if any. As long as Top contains a file, which shows that its disk is mounted, From may be
 	// empty or missing. That is normal for the folder of a new service.
-	Top string
-	// Stopped is set if the copy must wait until the services have stopped. Exists is set in addition if a failed update already created the volume.
-	Stopped, Exists bool
+	AdoptRoot string
+	// WaitsForStop is set if the copy must wait until the services have stopped. Exists is set in addition if a failed update already created the volume.
+	WaitsForStop, VolumeExists bool
 }
 
 var archiveName = regexp.MustCompile(`(?i)\.(tar|tar\.gz|tgz)$`)
@@ -67,13 +67,13 @@ func (s Stack) ImportAll(ctx context.Context, e *rollout.Engine) (warnings app.W
 
 	partials := map[string]volume.Partial{} // the volumes under their temporary names, keyed by final name
 	for _, imp := range s.Imports {
-		if imp.Exists {
+		if imp.VolumeExists {
 			continue
 		}
 		// Volume.Common describes a volume of the stack. Without a pool of its own, it goes into the pool of the root disk.
 		p := e.Volumes(nil).PartialOf(imp.Volume, inventory.Location{Pool: cmp.Or(imp.Volume.Common.Pool, host.Root()["pool"]), Node: host.Node})
 		p.Config[app.KeyImported] = s.originOf(e, p.FinalName)
-		if imp.Stopped {
+		if imp.WaitsForStop {
 			p.Config[app.KeyImporting] = "true"
 		}
 		partials[p.FinalName] = p
@@ -82,7 +82,7 @@ func (s Stack) ImportAll(ctx context.Context, e *rollout.Engine) (warnings app.W
 	volumes := slices.SortedFunc(maps.Values(partials), func(a, b volume.Partial) int { return cmp.Compare(a.FinalName, b.FinalName) })
 	err = e.Volumes(nil).FillAll(ctx, volumes, func() error {
 		for _, imp := range s.Imports {
-			if imp.Stopped {
+			if imp.WaitsForStop {
 				if err := imp.checkSource(ctx, e, host); err != nil {
 					return err
 				}
@@ -125,7 +125,7 @@ func (i Import) copyTo(ctx context.Context, e *rollout.Engine, host toolbox.Host
 
 // tags returns the tags for a volume that replaces an adopted folder: the folder's path and the time of its newest file. It returns nil for other imports.
 func (c *importJob) tags() map[string]string {
-	if c.Volume.Common.Folder == "" || c.Inside != "" {
+	if c.Volume.Common.Folder == "" || c.Subfolder != "" {
 		return nil
 	}
 	return map[string]string{app.KeyAdopted: c.Volume.Common.Folder, app.KeyLastWrite: strconv.FormatInt(c.progress.Newest, 10)}
@@ -180,7 +180,7 @@ func (c *importJob) run(ctx context.Context, tools *toolbox.Toolbox) error {
 		}
 		defer file.Close()
 		tool, streams.Stream = launcher.Unpack, file
-	} else if err := c.mountSource(ctx, tools); errors.Is(err, toolbox.ErrMissing) && c.Top != "" {
+	} else if err := c.mountSource(ctx, tools); errors.Is(err, toolbox.ErrMissing) && c.AdoptRoot != "" {
 		return c.startEmpty(ctx, tools)
 	} else if err != nil {
 		return err
@@ -194,7 +194,7 @@ func (c *importJob) run(ctx context.Context, tools *toolbox.Toolbox) error {
 	reports, output := io.Pipe()
 	streams.Output = output
 	go func() {
-		_, err := tools.Run(ctx, tool, toolbox.VolumePath+c.Inside, streams)
+		_, err := tools.Run(ctx, tool, toolbox.VolumePath+c.Subfolder, streams)
 		output.CloseWithError(err)
 	}()
 	lines := bufio.NewScanner(reports)
@@ -216,12 +216,12 @@ func (c *importJob) run(ctx context.Context, tools *toolbox.Toolbox) error {
 // clearTarget empties the target folder, unless the volume is known to be new. The folder may contain files from the image or from an earlier attempt, or
 // files that were hidden under another volume in Docker.
 func (i Import) clearTarget(ctx context.Context, tools *toolbox.Toolbox) error {
-	if !i.Stopped && i.Inside == "" {
+	if !i.WaitsForStop && i.Subfolder == "" {
 		return nil
 	}
 
 	for _, tool := range []string{launcher.Mkdir, launcher.Clear} {
-		if _, err := tools.Run(ctx, tool, toolbox.VolumePath+i.Inside, incus.ExecPost{}); err != nil {
+		if _, err := tools.Run(ctx, tool, toolbox.VolumePath+i.Subfolder, incus.ExecPost{}); err != nil {
 			return err
 		}
 	}
@@ -230,7 +230,7 @@ func (i Import) clearTarget(ctx context.Context, tools *toolbox.Toolbox) error {
 
 // checkNeeds returns the Refusal of the first folder in Needs that is empty after the import.
 func (i Import) checkNeeds(ctx context.Context, tools *toolbox.Toolbox) error {
-	for _, folder := range i.Needs {
+	for _, folder := range i.NeededFolders {
 		answer, err := tools.Run(ctx, launcher.Empty, path.Join(toolbox.VolumePath, folder.Path), incus.ExecPost{})
 		if err != nil {
 			return err
@@ -256,13 +256,13 @@ func (i Import) startEmpty(ctx context.Context, tools *toolbox.Toolbox) error {
 // checkEmptyAllowed returns an error unless the source is allowed to be empty or missing. That is only the case below an entry of adopt_folders
 // that contains files.
 func (i Import) checkEmptyAllowed(ctx context.Context, tools *toolbox.Toolbox) error {
-	if i.Top == "" {
+	if i.AdoptRoot == "" {
 		return errors.New("it is empty. If it is a dataset or a share, mount it. To start without data, remove import_from")
 	}
 
-	empty, err := tools.IsEmpty(ctx, i.Top)
+	empty, err := tools.IsEmpty(ctx, i.AdoptRoot)
 	if empty || errors.Is(err, toolbox.ErrMissing) {
-		return fmt.Errorf("%s is empty or missing. If it is a disk or a dataset, mount it. To start without data, put any file into it", i.Top)
+		return fmt.Errorf("%s is empty or missing. If it is a disk or a dataset, mount it. To start without data, put any file into it", i.AdoptRoot)
 	}
 	return err
 }
@@ -273,7 +273,7 @@ func (i Import) mountSource(ctx context.Context, tools *toolbox.Toolbox) error {
 	if err != nil {
 		return err
 	}
-	if !found.IsFolder && i.Top != "" {
+	if !found.IsFolder && i.AdoptRoot != "" {
 		return errors.New("it is not a folder. Name the other folders one by one in adopt_folders, or mount it with :ro")
 	}
 	if !found.IsFolder {

@@ -20,7 +20,7 @@ import (
 
 // ImportStopped fills the volumes of the Stopped imports. It must be called after all services have stopped and before the restore point is taken.
 func (s Stack) ImportStopped(ctx context.Context, e *rollout.Engine) (warnings app.Warnings, err error) {
-	if !slices.ContainsFunc(s.Imports, func(imp Import) bool { return imp.Stopped }) {
+	if !slices.ContainsFunc(s.Imports, func(imp Import) bool { return imp.WaitsForStop }) {
 		return nil, nil
 	}
 	host, err := e.ToolboxHostFor(ctx, s.Services)
@@ -30,7 +30,7 @@ func (s Stack) ImportStopped(ctx context.Context, e *rollout.Engine) (warnings a
 
 	store := e.Volumes(s.Pools)
 	for _, imp := range s.Imports {
-		if !imp.Stopped {
+		if !imp.WaitsForStop {
 			continue
 		}
 		tags := map[string]string{app.KeyImported: s.originOf(e, imp.Volume.Common.Name())}
@@ -112,7 +112,7 @@ func (i Import) checkSource(ctx context.Context, e *rollout.Engine, host toolbox
 	}
 	return i.wrapError(toolbox.Use(ctx, e.Instances(), host, func(tools *toolbox.Toolbox) error {
 		err := i.mountSource(ctx, tools)
-		if errors.Is(err, toolbox.ErrMissing) && i.Top != "" {
+		if errors.Is(err, toolbox.ErrMissing) && i.AdoptRoot != "" {
 			return i.checkEmptyAllowed(ctx, tools)
 		}
 		return err

@@ -20,14 +20,14 @@ import (
 
 // SharedVolume is a volume in shared storage that a service mounts.
 type SharedVolume struct {
-	Folder string
-	Named  string         // the volume's name in Docker
-	ByName string         // a different folder that Named would map to by default; empty if there is none
-	Left   []string       // the volume's earlier folders
-	Start  dataloss.Start // what the stack expects to find in Folder
+	Folder        string
+	DockerName    string         // the volume's name in Docker
+	FolderByName  string         // a different folder that Named would map to by default; empty if there is none
+	FormerFolders []string       // the volume's earlier folders
+	Start         dataloss.Start // what the stack expects to find in Folder
 
 	// Error messages use these fields to suggest a change to the configuration.
-	Written     string // the volume's key in the `volumes` argument
+	ConfigKey   string // the volume's key in the `volumes` argument
 	Service, At string // a service that mounts the volume, and the mount path
 
 	foundMark dataloss.Mark // the mark that compareMarks found in Folder
@@ -59,9 +59,9 @@ func compareMarks(ctx context.Context, storage folderReader, volumes []SharedVol
 				"If you have not meant this, stop the stack, and mount the storage that has the data.", v.Folder)
 		case dataloss.WarnExisting:
 			warnings.Addf(ExistingData, "volume %s starts on the files that were in %s. If they are not its data, stop the stack, and check that folder.",
-				v.Written, v.Folder)
+				v.ConfigKey, v.Folder)
 		default:
-			return nil, nil, fmt.Errorf("%w: volume %s: %s", inventory.ErrRefused, v.Written, v.refusalMessage(verdict))
+			return nil, nil, fmt.Errorf("%w: volume %s: %s", inventory.ErrRefused, v.ConfigKey, v.refusalMessage(verdict))
 		}
 		checked = append(checked, v)
 	}
@@ -72,14 +72,14 @@ func compareMarks(ctx context.Context, storage folderReader, volumes []SharedVol
 // another key in the Compose file, and so another folder. On a new cluster that uses the old storage, this is the only
 // evidence of the earlier data.
 func (v SharedVolume) checkName(ctx context.Context, storage folderReader, found dataloss.Found) error {
-	if v.ByName == "" || v.Start.WasUsed || v.Start.MayBeEmpty || found.Content != dataloss.Empty {
+	if v.FolderByName == "" || v.Start.WasUsed || v.Start.MayBeEmpty || found.Content != dataloss.Empty {
 		return nil
 	}
-	if empty, err := storage.Is(ctx, launcher.Empty, v.ByName); empty || err != nil {
+	if empty, err := storage.Is(ctx, launcher.Empty, v.FolderByName); empty || err != nil {
 		return err
 	}
 	return fmt.Errorf("%w: volume %s would start empty, but its name stands for %s, which has files. Rename that folder to %s. "+
-		"To start without them, set %s", inventory.ErrRefused, v.Written, v.ByName, v.Folder, v.startEmptyLine())
+		"To start without them, set %s", inventory.ErrRefused, v.ConfigKey, v.FolderByName, v.Folder, v.startEmptyLine())
 }
 
 // startEmptyLine returns the line of configuration that allows the volume to start empty.
@@ -92,7 +92,7 @@ const ExistingData = "Existing data is used"
 
 // refusalMessage explains why the stack can't start on the folder, and what the user can do about it.
 func (v SharedVolume) refusalMessage(refusal dataloss.Verdict) string {
-	accept := fmt.Sprintf("To use the folder as it is, set volumes = { %q = { accept_data = %q } }", v.Written, v.foundMark)
+	accept := fmt.Sprintf("To use the folder as it is, set volumes = { %q = { accept_data = %q } }", v.ConfigKey, v.foundMark)
 	switch refusal {
 	case dataloss.RefuseForeign:
 		return fmt.Sprintf("%s has the mark of another volume, perhaps of a stack with this name on another cluster. "+
@@ -147,5 +147,5 @@ func (s Stack) MarkShared(ctx context.Context, e *rollout.Engine, checked []Shar
 
 // historyEntry returns the record of the folder for the stack's history.
 func (v SharedVolume) historyEntry(mark dataloss.Mark) plan.SharedFolder {
-	return plan.SharedFolder{Path: v.Folder, Mark: mark.String(), DockerName: v.Named, EarlierPaths: v.Left}
+	return plan.SharedFolder{Path: v.Folder, Mark: mark.String(), DockerName: v.DockerName, EarlierPaths: v.FormerFolders}
 }

@@ -50,7 +50,7 @@ func TestOnWhichFolderAStackStarts(t *testing.T) {
 		{what: "its name has none", byName: "/old"},
 		{what: "it may leave them", byName: "/old", start: dataloss.Start{MayBeEmpty: true}, storage: folders{"/old": files}},
 	} {
-		_, warnings, err := compareMarks(t.Context(), c.storage, []SharedVolume{{Folder: "/data", ByName: c.byName, Start: c.start}})
+		_, warnings, err := compareMarks(t.Context(), c.storage, []SharedVolume{{Folder: "/data", FolderByName: c.byName, Start: c.start}})
 		if (err == nil) != (c.refuses == "") || !strings.Contains(fmt.Sprint(err), c.refuses) {
 			t.Errorf("%s: got %v", c.what, err)
 		}

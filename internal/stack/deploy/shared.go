@@ -21,12 +21,12 @@ import (
 
 // Shared describes the folders in shared_storage that an apply needs.
 type Shared struct {
-	Export  string   // the path of the shared storage
-	Nodes   []string // the nodes that must all see the same files in Export
-	Volumes []SharedVolume
-	New     []string // the folders to create if they are missing, parents first
-	Arrives bool     // a replica that uses the storage is created or changes its node
-	Starts  bool     // the apply starts an instance; otherwise it can't do harm, and problems are only warnings
+	Export         string   // the path of the shared storage
+	Nodes          []string // the nodes that must all see the same files in Export
+	Volumes        []SharedVolume
+	NewFolders     []string // the folders to create if they are missing, parents first
+	HasNewReplica  bool     // a replica that uses the storage is created or changes its node
+	StartsInstance bool     // the apply starts an instance; otherwise it can't do harm, and problems are only warnings
 }
 
 // ProvideShared checks that the folders in shared storage hold the expected data, and creates the new folders. It returns the volumes that passed the
@@ -41,7 +41,7 @@ func (s Stack) ProvideShared(ctx context.Context, e *rollout.Engine) (checked []
 
 	first := s.Shared.Nodes[0]
 	probe := path.Join(s.Shared.Export, ".homelab-ops-probe-"+rand.Text())
-	needsProbe := s.Shared.Arrives || len(s.Shared.New) > 0
+	needsProbe := s.Shared.HasNewReplica || len(s.Shared.NewFolders) > 0
 	err = s.withSharedStorage(ctx, e, first, func(storage toolbox.Storage) error {
 		checked, warnings, err = compareMarks(ctx, storage, s.Shared.Volumes)
 		if err != nil || !needsProbe {
@@ -53,7 +53,7 @@ func (s Stack) ProvideShared(ctx context.Context, e *rollout.Engine) (checked []
 		err = s.createFolders(ctx, e, probe)
 	}
 
-	if err != nil && !s.Shared.Starts && ctx.Err() == nil {
+	if err != nil && !s.Shared.StartsInstance && ctx.Err() == nil {
 		cause := strings.TrimPrefix(err.Error(), inventory.ErrRefused.Error()+": ")
 		return nil, app.Warnings{app.Warningf("The next update will fail", "%s.", cause)}, nil
 	}
@@ -68,7 +68,7 @@ func (s Stack) createFolders(ctx context.Context, e *rollout.Engine, probe strin
 		if err := cmp.Or(probeErr, storage.Do(ctx, launcher.Rmdir, probe)); err != nil {
 			return err
 		}
-		for _, folder := range s.Shared.New {
+		for _, folder := range s.Shared.NewFolders {
 			if err := storage.Do(ctx, launcher.Provide, folder); err != nil {
 				return err
 			}

@@ -25,19 +25,19 @@ import (
 
 // Stack describes the deployment of a stack: a group of Apps (its services) with their own networks and volumes.
 type Stack struct {
-	Network  network.Network
-	Services []plan.Request               // in start order; a service without replicas is being removed
-	Layout   network.Layout               // the desired bridges and DNS names of the services
-	Former   network.Layout               // the layout before this apply
-	Tags     map[string]map[string]string // the tags to set after a successful apply, keyed by volume name
-	Imports  []Import
-	Shared   Shared
-	Pools    []string // the storage pools to search if the client can't list all pools
-	Stopped  []string // the App names of the services with running = false
+	Network      network.Network
+	Services     []plan.Request               // in start order; a service without replicas is being removed
+	Layout       network.Layout               // the desired bridges and DNS names of the services
+	FormerLayout network.Layout               // the layout before this apply
+	Tags         map[string]map[string]string // the tags to set after a successful apply, keyed by volume name
+	Imports      []Import
+	Shared       Shared
+	Pools        []string // the storage pools to search if the client can't list all pools
+	Stopped      []string // the App names of the services with running = false
 
-	OnCluster bool
-	Fenced    []string // the nodes on which the stack's instances get a fence
-	Partial   bool     // Former is incomplete, because it lacks the services on an abandoned or lost node
+	OnCluster       bool
+	FencedNodes     []string // the nodes on which the stack's instances get a fence
+	IsFormerPartial bool     // Former is incomplete, because it lacks the services on an abandoned or lost node
 }
 
 // Volumes returns the volumes of a stack, keyed by name. pools are the storage pools to search if the client can't list all pools.
@@ -58,18 +58,18 @@ func connect(ctx context.Context, e *rollout.Engine, n network.Network, l networ
 
 // hasAddresses reports whether the stack has fixed addresses before or after the apply.
 func (s Stack) hasAddresses() bool {
-	return slices.ContainsFunc(slices.Concat(s.Layout, s.Former), func(m network.Member) bool { return m.HasFixedAddress })
+	return slices.ContainsFunc(slices.Concat(s.Layout, s.FormerLayout), func(m network.Member) bool { return m.HasFixedAddress })
 }
 
 // Connect prepares the network for the rollout, during which both the old and the new instances must be able to run. It returns a copy of the stack whose
 // services have the fixed addresses of their new instances.
 func (s Stack) Connect(ctx context.Context, e *rollout.Engine, stackLinks *Links) (Stack, error) {
-	err := connect(ctx, e, s.Network, slices.Concat(s.Layout, s.Former), keepOtherBridges)
+	err := connect(ctx, e, s.Network, slices.Concat(s.Layout, s.FormerLayout), keepOtherBridges)
 	if err != nil || !s.hasAddresses() {
 		return s, err
 	}
 
-	if err := move.ProvideFences(ctx, e, s.Network, s.Fenced); err != nil {
+	if err := move.ProvideFences(ctx, e, s.Network, s.FencedNodes); err != nil {
 		return s, err
 	}
 	addressed, err := s.assignAddresses(ctx, e)
@@ -95,7 +95,7 @@ func (s Stack) AfterMove(strategy plan.StackStrategy) Stack {
 		s.Services[n].Stack = strategy
 
 		isOwn := func(m network.Member) bool { return m.App == want.App.Name }
-		s.Former = append(slices.DeleteFunc(slices.Clone(s.Former), isOwn), s.Layout[slices.IndexFunc(s.Layout, isOwn)])
+		s.FormerLayout = append(slices.DeleteFunc(slices.Clone(s.FormerLayout), isOwn), s.Layout[slices.IndexFunc(s.Layout, isOwn)])
 	}
 	return s
 }
@@ -167,19 +167,19 @@ func (s Stack) Finish(ctx context.Context, e *rollout.Engine, results []rollout.
 func (s Stack) layoutAfter(results []rollout.Result, applyErr error) network.Layout {
 	hasInstances := slices.ContainsFunc(results, func(r rollout.Result) bool { return !r.App.Empty() })
 	begun := slices.ContainsFunc(results, func(r rollout.Result) bool { return r.Begun })
-	isNew := len(s.Former) == 0
+	isNew := len(s.FormerLayout) == 0
 
 	switch {
-	case s.Partial: // Former is incomplete, so the network can't return to it
+	case s.IsFormerPartial: // Former is incomplete, so the network can't return to it
 		return s.Layout
 	case isNew && !hasInstances:
 		return nil
 	case isNew, applyErr == nil:
 		return s.Layout
 	case !begun, errors.Is(applyErr, rollout.ErrRolledBack):
-		return s.Former
+		return s.FormerLayout
 	}
-	return slices.Concat(s.Layout, s.Former) // the rollout failed without a rollback, so instances of both versions may remain
+	return slices.Concat(s.Layout, s.FormerLayout) // the rollout failed without a rollback, so instances of both versions may remain
 }
 
 // RecordNames tags the volumes of a stack with their Docker names, so that the stack can find them after it is renamed. named maps each Docker name to the

@@ -30,14 +30,14 @@ func TestNetworkAfterAnApply(t *testing.T) {
 		{"a creation whose instances are kept leaves it", nil, begun, rollout.ErrGate, after},
 		{"so does one that finds the instances of an interrupted one", nil, []rollout.Result{{App: running}}, rollout.ErrImage, after},
 	} {
-		if got := (Stack{Layout: after, Former: c.former}).layoutAfter(c.results, c.outcome); !reflect.DeepEqual(got, c.want) {
+		if got := (Stack{Layout: after, FormerLayout: c.former}).layoutAfter(c.results, c.outcome); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: got %v", c.what, got)
 		}
 	}
 }
 
 func TestNetworkStaysBesideAnAbandonedCopy(t *testing.T) {
-	s := Stack{Layout: network.Layout{{App: "after"}}, Partial: true}
+	s := Stack{Layout: network.Layout{{App: "after"}}, IsFormerPartial: true}
 	if got := s.layoutAfter(nil, rollout.ErrImage); len(got) != 1 {
 		t.Errorf("got %v", got)
 	}
