@@ -40,7 +40,7 @@ func (c nodeChecker) checkMove(ctx context.Context) error {
 
 	c.findings.move = &move.Move{
 		Stack: c.builder.Input.Name, Pools: d.Pools, Apps: mapSlice(d.Services, func(want plan.Request) string { return want.App.Name }),
-		Abandons: recordsOf(c.change.copiesToAbandon), Retires: recordsOf(c.change.copiesToRetire),
+		ToAbandon: recordsOf(c.change.copiesToAbandon), ToRetire: recordsOf(c.change.copiesToRetire),
 	}
 
 	// Volumes only move when the stack is created or recreated.

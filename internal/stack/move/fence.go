@@ -22,7 +22,7 @@ import (
 // Retire deletes the instances and the fence of each abandoned copy whose node is back or has left the cluster. It keeps the volumes under different names.
 func (m Move) Retire(ctx context.Context, e *rollout.Engine) (warnings app.Warnings, err error) {
 	store := storeWithWarnings(e, m.Pools, &warnings)
-	for _, a := range m.Retires {
+	for _, a := range m.ToRetire {
 		if err := deleteAbandoned(ctx, e, a); err != nil {
 			return warnings, err
 		}
@@ -73,7 +73,7 @@ func stopAndDelete(ctx context.Context, e *rollout.Engine, raw incus.Instance) e
 
 // Abandon closes the fences of the copies in m.Abandons, so that their instances on offline or evacuated nodes never serve again.
 func (m Move) Abandon(ctx context.Context, e *rollout.Engine) error {
-	for _, a := range m.Abandons {
+	for _, a := range m.ToAbandon {
 		server, err := e.Incus.GetServer(ctx)
 		if err != nil {
 			return err
@@ -98,8 +98,8 @@ func (m Move) Reclaim(ctx context.Context, e *rollout.Engine) (err error) {
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 
-	for _, a := range m.Abandons {
-		if slices.ContainsFunc(m.Retires, func(deleted inventory.Abandoned) bool { return deleted.Node == a.Node }) {
+	for _, a := range m.ToAbandon {
+		if slices.ContainsFunc(m.ToRetire, func(deleted inventory.Abandoned) bool { return deleted.Node == a.Node }) {
 			continue
 		}
 		err = errors.Join(err, putFence(ctx, e, inventory.OpenFence(a.Project, a.Stack, a.Node)))

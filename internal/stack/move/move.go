@@ -38,9 +38,9 @@ type Move struct {
 	Apps  []string // the App names of the stack's services
 	Pools []string // the storage pools to search if the client can't list all pools
 
-	To       string                // the node that the volumes move to; empty if they stay
-	Abandons []inventory.Abandoned // the copies that this apply abandons on offline nodes
-	Retires  []inventory.Abandoned // copies that an earlier apply abandoned, and whose nodes are back or removed from the cluster
+	To        string                // the node that the volumes move to; empty if they stay
+	ToAbandon []inventory.Abandoned // the copies that this apply abandons on offline nodes
+	ToRetire  []inventory.Abandoned // copies that an earlier apply abandoned, and whose nodes are back or removed from the cluster
 }
 
 // GiveUp cleans up after an interrupted move whose old node is lost. It deletes the instances that mount the unfinished copies and then calls End, so that
@@ -159,7 +159,7 @@ func EndForDestroy(ctx context.Context, e *rollout.Engine, stack string, observe
 	if err != nil {
 		return nil, err
 	}
-	m := Move{Stack: stack, Retires: slices.DeleteFunc(copies, func(a inventory.Abandoned) bool { return a.Stack != stack })}
+	m := Move{Stack: stack, ToRetire: slices.DeleteFunc(copies, func(a inventory.Abandoned) bool { return a.Stack != stack })}
 	for _, a := range observed {
 		m.Apps = append(m.Apps, a.Name)
 		m.Pools = append(m.Pools, a.MountedPools()...)
