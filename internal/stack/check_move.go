@@ -53,9 +53,9 @@ func (c nodeChecker) checkMove(ctx context.Context) error {
 	}
 
 	// Check returns a warning exactly if volumes have to move to the node that the placement has chosen for the data.
-	warning, err := c.findings.move.Check(ctx, c.engine, c.builder.placement.Data, c.builder.cluster.Offline())
+	warning, err := c.findings.move.Check(ctx, c.engine, c.builder.placement.DataNode, c.builder.cluster.Offline())
 	if warning != nil {
-		c.findings.move.To = c.builder.placement.Data
+		c.findings.move.To = c.builder.placement.DataNode
 		c.findings.warnings.Add(*warning)
 	}
 	return err
@@ -124,10 +124,10 @@ func (c nodeChecker) checkImportNodes() error {
 		}
 
 		// Imports run on the node with the stack's data.
-		if len(nodes) > 0 && !slices.Contains(nodes, c.builder.placement.Data) && !c.builder.cluster.IsOffline(nodes[0]) {
+		if len(nodes) > 0 && !slices.Contains(nodes, c.builder.placement.DataNode) && !c.builder.cluster.IsOffline(nodes[0]) {
 			return refuse("a service uses %s of node %s, but that folder would be copied on node %s. "+
 				"First apply the copy while node and drain_nodes leave the stack on %[2]s, and then move the stack",
-				one.From, nodes[0], c.builder.placement.Data)
+				one.From, nodes[0], c.builder.placement.DataNode)
 		}
 	}
 	return nil

@@ -106,7 +106,7 @@ func (c Change) checkAbandons() error {
 // whyCannotDrain returns the reason why drain_nodes cannot take the stack off the node of nodeCopy. It returns "" if the stack only needs a restore
 // or another node to go to.
 func (b appBuilder) whyCannotDrain(nodeCopy StrandedCopy) string {
-	if nodeCopy.Node == b.placement.Data && b.cluster.node(nodeCopy.Node).Evacuated {
+	if nodeCopy.Node == b.placement.DataNode && b.cluster.node(nodeCopy.Node).Evacuated {
 		return "the data of an evacuated node is not given up"
 	}
 	return b.whyCannotAbandon(nodeCopy)

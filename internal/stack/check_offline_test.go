@@ -107,12 +107,12 @@ func TestWhenAStackStartsWithoutTheDataOfItsNode(t *testing.T) {
 	} {
 		w := &reader{change: Change{copiesToAbandon: copyOn("m2")}}
 		w.change.existingServices = withData(true)
-		w.change.placement.Data = "m1"
+		w.change.placement.DataNode = "m1"
 		for _, edit := range c.edits {
 			edit(w)
 		}
 
-		if err := w.change.checkLostData(w.deployed, w.change.placement.Data); !says(err, c.want) || w.change.losesData(w.deployed) != c.lost {
+		if err := w.change.checkLostData(w.deployed, w.change.placement.DataNode); !says(err, c.want) || w.change.losesData(w.deployed) != c.lost {
 			t.Errorf("%s: its data is lost: %t (%v)", c.what, w.change.losesData(w.deployed), err)
 		}
 	}
@@ -145,7 +145,7 @@ func TestOnWhichNodeAFolderIsCopied(t *testing.T) {
 		w.deployed.services["shop-db"].SharedFolders = []string{"/mnt/db"}
 		w.deployed.services["shop-db"].record = &record{Config: storeConfig(want)}
 		w.builder.cluster = &Cluster{Nodes: []placement.Node{{Name: "m2", Status: c.status}}}
-		w.builder.placement.Data = c.to
+		w.builder.placement.DataNode = c.to
 		w.deployment.Imports = []deploy.Import{{From: c.from}}
 
 		if err := w.checkImportNodes(); !says(err, c.want) {

@@ -305,7 +305,7 @@ func (f facts) placementWarnings() app.Warnings {
 
 	text := strings.Join(lines, "; ")
 	if f.hasLocalVolumes() {
-		text += ". Local volumes are on " + f.builder.placement.Data
+		text += ". Local volumes are on " + f.builder.placement.DataNode
 	}
 	return append(f.singleNodeWarnings(), app.Warningf(title, "%s. A port is published only on the nodes of its service.", text))
 }

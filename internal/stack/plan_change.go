@@ -143,7 +143,7 @@ func (c Change) Repairs() bool {
 	return slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.Plan.Has(plan.Start) })
 }
 
-// KeepsNodes reports whether the replicas of an existing service stay on their nodes.
+// CannotExpand reports whether the replicas of an existing service stay on their nodes.
 func (s ServiceChange) KeepsNodes() bool {
 	return !slices.ContainsFunc(s.Plan.Tasks, func(t plan.Task) bool {
 		mayMove := t.Action == plan.Replace && t.Current.Node != t.Replica.Node

@@ -147,7 +147,7 @@ func (p *planner) classifyCopies() {
 		case len(needed) > 0 || p.priorState == nil: // replicas are placed there, or the stack is new
 			p.Outage = &Outage{Node: nodeCopy.Node, Offline: p.cluster.IsOffline(nodeCopy.Node), Services: needed, Pinned: p.Node != ""}
 			p.Outage.Drained = slices.Contains(p.DrainNodes, nodeCopy.Node)
-			p.Outage.HasData = nodeCopy.Node == p.placement.Data && p.cluster.DataNode == nodeCopy.Node
+			p.Outage.HasData = nodeCopy.Node == p.placement.DataNode && p.cluster.DataNode == nodeCopy.Node
 			if p.Outage.Drained {
 				p.Outage.Obstacle = p.whyCannotDrain(nodeCopy)
 			}

@@ -57,7 +57,7 @@ func TestWhenAnOutageAdvisesARestore(t *testing.T) {
 		change := &planner{}
 		change.priorState = &Prior{}
 		change.cluster = &Cluster{DataNode: c.volumesOn, Nodes: []placement.Node{{Name: "m2", Status: app.NodeOffline}}, Copies: copyOn("m2")}
-		change.placement = placement.Placement{Data: c.dataPlacedOn, Replicas: map[string]map[string]string{"web": {"0": "m2"}}}
+		change.placement = placement.Placement{DataNode: c.dataPlacedOn, Replicas: map[string]map[string]string{"web": {"0": "m2"}}}
 
 		change.classifyCopies()
 
@@ -73,7 +73,7 @@ func TestOutageSaysWhyADrainLeavesTheStackOnItsNode(t *testing.T) {
 		change.priorState = &Prior{}
 		change.DrainNodes = []string{drained}
 		change.cluster = &Cluster{DataNode: "m2", Nodes: []placement.Node{{Name: "m2", Status: app.NodeOffline, Evacuated: true}}, Copies: copyOn("m2")}
-		change.placement = placement.Placement{Data: "m2", Replicas: map[string]map[string]string{"db": {"0": "m2"}}}
+		change.placement = placement.Placement{DataNode: "m2", Replicas: map[string]map[string]string{"db": {"0": "m2"}}}
 
 		change.classifyCopies()
 
@@ -98,7 +98,7 @@ func TestWhenTheDataOfAStackMoves(t *testing.T) {
 		{"on a node that is given up", &Cluster{DataNode: "m2"}, lost("m2"), false},
 		{"while a third node is given up", &Cluster{DataNode: "m2"}, lost("m3"), true},
 	} {
-		change := Change{appBuilder: appBuilder{cluster: c.cluster, placement: placement.Placement{Data: "m1"}}, copiesToAbandon: c.abandons}
+		change := Change{appBuilder: appBuilder{cluster: c.cluster, placement: placement.Placement{DataNode: "m1"}}, copiesToAbandon: c.abandons}
 		if got := change.movesData(); got != c.moves {
 			t.Errorf("%s: the data moves: %t", c.what, got)
 		}

@@ -78,7 +78,7 @@ func (p *planner) whyStays(name string) string {
 	switch {
 	case p.Node != "":
 		return "the stack has the argument node"
-	case placementOf.Bound: // the replicas can't leave a drained node
+	case placementOf.IsNodeBound: // the replicas can't leave a drained node
 		return "it uses a folder or a device of that node"
 	case len(s.Deploy.Constraints) > 0 || s.Deploy.MaxPerNode > 0:
 		return "its placement allows no other node"

@@ -71,9 +71,9 @@ func (b appBuilder) prefersFixedAddresses() bool {
 
 // placementInput describes the stack for package placement.
 func (b appBuilder) placementInput(imageOf func(compose.Service) compose.Image) (placement.Stack, error) {
-	input := placement.Stack{Nodes: b.cluster.Nodes, Pinned: b.Node, Data: b.cluster.DataNode, Lost: b.lostNodes}
+	input := placement.Stack{Nodes: b.cluster.Nodes, PinnedNode: b.Node, DataNode: b.cluster.DataNode, Lost: b.lostNodes}
 	input.Drained = slices.DeleteFunc(slices.Clone(b.DrainNodes), func(node string) bool { return !b.canLeave(node) })
-	input.Restores = b.RestoresBackup || b.StartsEmpty
+	input.CanRestore = b.RestoresBackup || b.StartsEmpty
 
 	for _, s := range b.Project.Services {
 		if s.Unplaceable != nil && b.Node == "" { // `node` overrides the file's constraints
@@ -86,7 +86,7 @@ func (b appBuilder) placementInput(imageOf func(compose.Service) compose.Image) 
 
 // placementOf describes one service for package placement.
 func (b appBuilder) placementOf(s compose.Service, image compose.Image) placement.Service {
-	p := placement.Service{Rules: s.Deploy.Rules, Name: s.Name, Replicas: s.App.Replicas, Ties: b.tiesOf(s, image), Present: map[string]string{}}
+	p := placement.Service{Rules: s.Deploy.Rules, Name: s.Name, Replicas: s.App.Replicas, Ties: b.tiesOf(s, image), CurrentNodes: map[string]string{}}
 	p.Global = p.Global && b.spansCluster
 	before := b.existingServices[s.App.Name]
 	if before == nil {
@@ -95,18 +95,18 @@ func (b appBuilder) placementOf(s compose.Service, image compose.Image) placemen
 
 	for key, replica := range before.Observed.Replicas {
 		if replica.Active != nil {
-			p.Present[key] = replica.Active.Node
+			p.CurrentNodes[key] = replica.Active.Node
 		}
 	}
-	p.KeepsNodes = p.Global && b.hasOfflineNode() // no address could be allocated for another node
+	p.CannotExpand = p.Global && b.hasOfflineNode() // no address could be allocated for another node
 	p.Rebalances = b.mayRebalance(s, before)
 
 	// A bound replica stays on its node even if the node is drained. A stopped service is bound because it starts no instance elsewhere. A service
 	// with ties moves together with the services it is tied to, unless it uses a folder or a device of its node.
 	if len(p.Ties) == 0 {
-		p.Bound = b.Overrides[s.Name].Stopped
+		p.IsNodeBound = b.Overrides[s.Name].Stopped
 	} else {
-		p.Bound = len(b.nodeResourcesOf(s)) > 0
+		p.IsNodeBound = len(b.nodeResourcesOf(s)) > 0
 	}
 	return p
 }
@@ -154,7 +154,7 @@ func (b appBuilder) setReplicas(s compose.Service, want *plan.DesiredState) {
 		want.Replicas = app.Replicas{PerNode: true}
 		want.Nodes = b.nodesOfGlobal(s.Name)
 	}
-	want.Node = cmp.Or(b.placement.Data, b.Node)
+	want.Node = cmp.Or(b.placement.DataNode, b.Node)
 
 	want.Spots = map[string]plan.Placement{}
 	for _, replica := range want.ReplicaList() {
@@ -190,5 +190,5 @@ func (c Change) movesData() bool {
 	}
 
 	isGivenUp := slices.ContainsFunc(c.copiesToAbandon, func(found StrandedCopy) bool { return found.Node == c.cluster.DataNode })
-	return c.cluster.DataNode != c.placement.Data && !isGivenUp
+	return c.cluster.DataNode != c.placement.DataNode && !isGivenUp
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // This file finds out which services must run on the same node. It gives each service a list of "ties", which are labels such as "volume shop-db",
-// and package placement puts services with a common tie on one node. The special tie placement.Local means the node that has the stack's local
+// and package placement puts services with a common tie on one node. The special tie placement.LocalDataTie means the node that has the stack's local
 // volumes.
 
 // tiesOf returns the ties that result from the service's volumes, server folders, devices and shared network namespace.
@@ -30,10 +30,10 @@ func (b appBuilder) tiesOf(s compose.Service, image compose.Image) (ties []strin
 	}
 
 	if len(b.pinningResources(s)) > 0 {
-		ties = append(ties, placement.Local)
+		ties = append(ties, placement.LocalDataTie)
 	}
 	if b.backsUpFolderOf(s.App.Devices) || b.backsUpFolderOf(b.Overrides[s.Name].Devices) { // a single agent on the data node makes the whole backup
-		ties = append(ties, placement.Local)
+		ties = append(ties, placement.LocalDataTie)
 	}
 
 	// With `network_mode: service:NAME`, one service joins the network namespace that another one lends. Both get a tie with the owner's name.
@@ -44,7 +44,7 @@ func (b appBuilder) tiesOf(s compose.Service, image compose.Image) (ties []strin
 }
 
 // tieOfVolume returns the tie for a volume, which depends on its storage pool: "" if all nodes can use the volume at once, a tie for this volume if
-// one node at a time can, and placement.Local for a local pool.
+// one node at a time can, and placement.LocalDataTie for a local pool.
 func (b appBuilder) tieOfVolume(a renderer.App, v renderer.Volume) string {
 	pool := b.cluster.DefaultPool
 	name := cmp.Or(v.Existing, a.Name+"-"+v.Name) // an external volume, or a per-replica volume
@@ -62,7 +62,7 @@ func (b appBuilder) tieOfVolume(a renderer.App, v renderer.Volume) string {
 	case oneAtATime:
 		return "volume " + name
 	default:
-		return placement.Local
+		return placement.LocalDataTie
 	}
 }
 

@@ -96,7 +96,7 @@ func (r reader) readFacts(ctx context.Context, inheritedDigests map[string]strin
 	}
 	b.volumeKeys = b.volumeKeys.withUnmounted(r.deployed.volumes)
 	if b.cluster != nil {
-		if err := cmp.Or(b.checkNodes(nodes), r.change.checkAbandons(), r.change.checkLostData(r.deployed, b.placement.Data)); err != nil {
+		if err := cmp.Or(b.checkNodes(nodes), r.change.checkAbandons(), r.change.checkLostData(r.deployed, b.placement.DataNode)); err != nil {
 			return f, err
 		}
 	}

@@ -256,7 +256,7 @@ func (f facts) removalOf(s *Service) plan.Request {
 
 	want.Replicas = app.Replicas{}
 	want.Nodes = nil
-	want.Node = cmp.Or(f.builder.placement.Data, want.Node)
+	want.Node = cmp.Or(f.builder.placement.DataNode, want.Node)
 	want.App.Replicas = 0
 	want.Rollout = f.builder.Policy
 	want.Endpoint = nil

@@ -13,7 +13,7 @@ import (
 func TestWhereReplicasGoIfANodeIsDrained(t *testing.T) {
 	t.Parallel()
 	const spread, onM3 = "m1 m2 m3", "m3"
-	local := []string{placement.Local}
+	local := []string{placement.LocalDataTie}
 	for _, c := range []struct {
 		what     string
 		service  placement.Service
@@ -30,7 +30,7 @@ func TestWhereReplicasGoIfANodeIsDrained(t *testing.T) {
 		{what: "the same without the node", service: placement.Service{Rules: placement.Rules{MaxPerNode: 1}}, present: spread,
 			m3: app.NodeOffline, lost: true, want: "m1 m2 -"},
 		{what: "data", service: placement.Service{Ties: local}, present: onM3, want: "m1"},
-		{what: "a folder", service: placement.Service{Ties: local, Bound: true}, present: onM3, want: onM3},
+		{what: "a folder", service: placement.Service{Ties: local, IsNodeBound: true}, present: onM3, want: onM3},
 		{what: "data on an evacuated node", service: placement.Service{Ties: local}, present: onM3, m3: app.NodeEvacuated, restores: true, want: onM3},
 		{what: "data on a dead node", service: placement.Service{Ties: local}, present: onM3, m3: app.NodeOffline, lost: true, want: onM3},
 		{what: "the same with a backup", service: placement.Service{Ties: local}, present: onM3, m3: app.NodeOffline, restores: true, want: "m1"},
@@ -40,7 +40,7 @@ func TestWhereReplicasGoIfANodeIsDrained(t *testing.T) {
 		{what: "data on a node that has left the cluster", service: placement.Service{Ties: local}, present: "m9", want: "m1"},
 		{what: "another tie on an evacuated node", service: placement.Service{Ties: []string{"a network"}}, present: onM3, m3: app.NodeEvacuated, want: "m1"},
 	} {
-		s := placement.Stack{Drained: []string{"m3", "m9"}, Restores: c.restores, Nodes: []placement.Node{
+		s := placement.Stack{Drained: []string{"m3", "m9"}, CanRestore: c.restores, Nodes: []placement.Node{
 			{Name: "m1", Status: app.NodeOnline}, {Name: "m2", Status: app.NodeOnline}, {Name: "m3", Status: cmp.Or(c.m3, app.NodeOnline)},
 		}}
 		s.Nodes[2].Evacuated = c.isOff
@@ -51,9 +51,9 @@ func TestWhereReplicasGoIfANodeIsDrained(t *testing.T) {
 			s.Lost = s.Drained
 		}
 		c.service.Name = "s"
-		c.service.Present = map[string]string{}
+		c.service.CurrentNodes = map[string]string{}
 		for n, node := range strings.Fields(c.present) {
-			c.service.Present[strconv.Itoa(n)] = node
+			c.service.CurrentNodes[strconv.Itoa(n)] = node
 			c.service.Replicas++
 		}
 		s.Services = []placement.Service{c.service}

@@ -52,8 +52,8 @@ func (s Stack) chooseNode(g group) (string, error) {
 		serviceNames []string
 		choices      []string
 	)
-	if slices.Contains(g.ties, Local) {
-		choices = []string{s.Data}
+	if slices.Contains(g.ties, LocalDataTie) {
+		choices = []string{s.DataNode}
 	}
 
 	ties := strings.Join(slices.Compact(slices.Sorted(slices.Values(g.ties))), " and ")
@@ -64,14 +64,14 @@ func (s Stack) chooseNode(g group) (string, error) {
 		}
 		rules.Constraints = append(rules.Constraints, service.Constraints...)
 		serviceNames = append(serviceNames, service.Name)
-		choices = append(choices, slices.Sorted(maps.Values(service.Present))...)
+		choices = append(choices, slices.Sorted(maps.Values(service.CurrentNodes))...)
 	}
 
 	canLeave := func(name string) bool { return s.canLeave(g, name) }
 	leavable := slices.DeleteFunc(slices.Clone(choices), func(name string) bool { return !canLeave(name) })
 	choices = slices.DeleteFunc(choices, canLeave)
 	var drained []string
-	for _, n := range s.preferredNodes(s.Data) {
+	for _, n := range s.preferredNodes(s.DataNode) {
 		if s.isDrainedOrLost(n.Name) {
 			drained = append(drained, n.Name)
 		} else {
@@ -85,7 +85,7 @@ func (s Stack) chooseNode(g group) (string, error) {
 		}
 	}
 
-	if ties == Local { // explain that term in the error
+	if ties == LocalDataTie { // explain that term in the error
 		ties += " (volumes, also those that an image declares, and folders of the server)"
 	}
 	return "", fmt.Errorf("%s needs one node for %s, but %s", ties, strings.Join(serviceNames, ", "), s.explainNoNode(rules.Constraints))
@@ -99,13 +99,13 @@ func (s Stack) canLeave(g group, name string) bool {
 	}
 
 	switch node := s.Nodes[at]; {
-	case !slices.Contains(g.ties, Local): // the group has no data on the node
+	case !slices.Contains(g.ties, LocalDataTie): // the group has no data on the node
 		return true
 	case node.Online(): // the volumes can be moved, unless a service uses a folder or a device of the node
-		return !slices.ContainsFunc(g.services, func(service Service) bool { return service.Bound })
+		return !slices.ContainsFunc(g.services, func(service Service) bool { return service.IsNodeBound })
 	case node.Evacuated: // the node is only under maintenance, and its data is newer than any backup
 		return false
 	default: // the data can't be read, so it has to come from a backup
-		return node.Status == app.NodeOffline && s.Restores
+		return node.Status == app.NodeOffline && s.CanRestore
 	}
 }

@@ -9,39 +9,39 @@ import (
 	"strings"
 )
 
-// Local is the tie (see Service.Ties) of all services whose data is stored on a single node. They share that node, so that it holds everything that
+// LocalDataTie is the tie (see Service.Ties) of all services whose data is stored on a single node. They share that node, so that it holds everything that
 // belongs to a restore point or a backup.
-const Local = "local data"
+const LocalDataTie = "local data"
 
 // Service holds the facts that determine on which nodes a service runs.
 type Service struct {
 	Rules
 	Name     string
 	Replicas int
-	// Ties names the node-local things that the service uses, such as Local. A service with ties runs all its replicas on one node, together with all
+	// Ties names the node-local things that the service uses, such as LocalDataTie. A service with ties runs all its replicas on one node, together with all
 	// services that share one of its ties.
 	Ties []string
-	// Present maps the key of each replica that has an instance to its current node.
-	Present map[string]string
+	// CurrentNodes maps the key of each replica that has an instance to its current node.
+	CurrentNodes map[string]string
 	// Rebalances is set if replicas may move just to be spread evenly, because their instances are replaced anyway or can move without downtime. Otherwise
 	// a replica stays on its node as long as the rules allow.
 	Rebalances bool
-	// Bound is set if the replicas can't leave a drained node, for example because they use a folder or a device of that node.
-	Bound bool
-	// KeepsNodes is set if a global service can't expand to more nodes, because no address can be allocated for them.
-	KeepsNodes bool
+	// IsNodeBound is set if the replicas can't leave a drained node, for example because they use a folder or a device of that node.
+	IsNodeBound bool
+	// CannotExpand is set if a global service can't expand to more nodes, because no address can be allocated for them.
+	CannotExpand bool
 }
 
 // Stack is the input of Place.
 type Stack struct {
-	Nodes    []Node
-	Services []Service
-	Pinned   string // the stack's `node` argument, which overrides all rules
-	Data     string // the node that currently holds the local volumes; empty if there is none
+	Nodes      []Node
+	Services   []Service
+	PinnedNode string // the stack's `node` argument, which overrides all rules
+	DataNode   string // the node that currently holds the local volumes; empty if there is none
 
-	Drained  []string // nodes that get a replica only if it can't run anywhere else
-	Lost     []string // offline nodes that are avoided like Drained; a replica that fits nowhere else waits for its node
-	Restores bool     // local data on an offline, drained node can be restored elsewhere from a backup
+	Drained    []string // nodes that get a replica only if it can't run anywhere else
+	Lost       []string // offline nodes that are avoided like Drained; a replica that fits nowhere else waits for its node
+	CanRestore bool     // local data on an offline, drained node can be restored elsewhere from a backup
 }
 
 // isDrainedOrLost reports whether a node is drained or lost, so that replicas should leave it.
@@ -51,7 +51,7 @@ func (s Stack) isDrainedOrLost(node string) bool {
 
 // Placement is the result of Place: the assignment of a stack's replicas to nodes.
 type Placement struct {
-	Data string // the node for the local volumes
+	DataNode string // the node for the local volumes
 	// Replicas holds the node of each replica, keyed by service and replica key. The key is the ordinal, or the node for a global service.
 	Replicas map[string]map[string]string
 	// Waiting has the same form as Replicas. It holds the replicas without ties that can only run on a lost node, and so wait for it to return.
@@ -81,13 +81,13 @@ func (p Placement) NodesOf(service string) []string {
 // Place assigns a node to every replica. It first places the groups of services with ties, and then spreads the other services. It never moves a replica
 // only because its node is offline.
 func (s Stack) Place() (Placement, error) {
-	p := Placement{Data: s.Pinned, Replicas: map[string]map[string]string{}, Waiting: map[string]map[string]string{}}
-	if s.Pinned != "" {
-		if !slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Name == s.Pinned }) {
-			return p, fmt.Errorf("the cluster has no node %q. Set node to one of %s, or remove it to use all", s.Pinned, joinNames(s.Nodes))
+	p := Placement{DataNode: s.PinnedNode, Replicas: map[string]map[string]string{}, Waiting: map[string]map[string]string{}}
+	if s.PinnedNode != "" {
+		if !slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Name == s.PinnedNode }) {
+			return p, fmt.Errorf("the cluster has no node %q. Set node to one of %s, or remove it to use all", s.PinnedNode, joinNames(s.Nodes))
 		}
 		for _, service := range s.Services {
-			p.Replicas[service.Name] = service.allOn(s.Pinned)
+			p.Replicas[service.Name] = service.allOn(s.PinnedNode)
 		}
 		return p, nil
 	}
@@ -100,20 +100,20 @@ func (s Stack) Place() (Placement, error) {
 		for _, service := range g.services {
 			p.Replicas[service.Name] = service.allOn(node)
 		}
-		if slices.Contains(g.ties, Local) {
-			p.Data = node
+		if slices.Contains(g.ties, LocalDataTie) {
+			p.DataNode = node
 		}
 	}
 
-	if preferred := s.preferredNodes(s.Data); p.Data == "" && len(preferred) > 0 {
-		p.Data = preferred[0].Name
+	if preferred := s.preferredNodes(s.DataNode); p.DataNode == "" && len(preferred) > 0 {
+		p.DataNode = preferred[0].Name
 	}
 
 	for _, service := range s.Services {
 		if p.Replicas[service.Name] != nil { // already placed with its group
 			continue
 		}
-		nodes, err := s.spread(service, p.Data)
+		nodes, err := s.spread(service, p.DataNode)
 		if err != nil {
 			return p, fmt.Errorf("service %q %w", service.Name, err)
 		}

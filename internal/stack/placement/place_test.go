@@ -110,17 +110,17 @@ func TestPlacementKeepsAllRulesAndStaysWhenNodesGoOffOrComeBack(t *testing.T) {
 		if rule := brokenRule(s, first); rule != "" {
 			t.Fatalf("SEED=%d breaks %s: %+v gets %+v", sample.Seed(), rule, s, first)
 		}
-		s.Data = first.Data
+		s.DataNode = first.DataNode
 		s.Services = slices.Clone(s.Services)
 		for n, service := range s.Services {
-			s.Services[n].Present = first.Replicas[service.Name]
+			s.Services[n].CurrentNodes = first.Replicas[service.Name]
 		}
 		for n := range s.Nodes {
 			s.Nodes[n].Status = []app.NodeStatus{app.NodeOnline, app.NodeOffline}[dice.IntN(2)]
 		}
 		second, err := s.Place()
 		for _, service := range s.Services {
-			if err != nil || (!service.Global && !reflect.DeepEqual(second.Replicas[service.Name], service.Present)) {
+			if err != nil || (!service.Global && !reflect.DeepEqual(second.Replicas[service.Name], service.CurrentNodes)) {
 				t.Fatalf("SEED=%d moves %s: %+v gets %+v: %v", sample.Seed(), service.Name, s, second, err)
 			}
 		}

@@ -27,10 +27,10 @@ func (s Stack) spread(service Service, data string) (map[string]string, error) {
 
 	// Replicas stay on an offline node unless it is drained or lost, and stay on a drained or lost node if they are bound to it.
 	r.keepInPlace(func(n Node) bool {
-		return (!n.Online() && !s.isDrainedOrLost(n.Name)) || (service.Bound && s.isDrainedOrLost(n.Name))
+		return (!n.Online() && !s.isDrainedOrLost(n.Name)) || (service.IsNodeBound && s.isDrainedOrLost(n.Name))
 	})
 	r.keepOnEligible()
-	if !service.KeepsNodes || len(r.placed) == 0 { // a global service that can't expand only gets new nodes if it has none
+	if !service.CannotExpand || len(r.placed) == 0 { // a global service that can't expand only gets new nodes if it has none
 		r.fill(r.eligible)
 	}
 
@@ -54,7 +54,7 @@ func (s Stack) spread(service Service, data string) (map[string]string, error) {
 // unplacedOn returns the keys of the replicas that currently run on a node and have not been placed yet.
 func (r spreader) unplacedOn(node string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.service.allOn(node))), func(key string) bool {
-		return r.service.Present[key] != node || r.placed[key] != ""
+		return r.service.CurrentNodes[key] != node || r.placed[key] != ""
 	})
 }
 
