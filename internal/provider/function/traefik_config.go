@@ -61,7 +61,7 @@ func (TraefikConfig) Run(ctx context.Context, req function.RunRequest, resp *fun
 
 	text, err := traefikConfig(ctx, stacks, exposed)
 	switch {
-	case errors.Is(err, traefik.ErrUnknown):
+	case errors.Is(err, traefik.ErrUnknownPort):
 		resp.Error = resp.Result.Set(ctx, types.StringUnknown())
 	case err != nil:
 		resp.Error = function.NewArgumentFuncError(0, err.Error())
@@ -70,7 +70,7 @@ func (TraefikConfig) Run(ctx context.Context, req function.RunRequest, resp *fun
 	}
 }
 
-// traefikConfig returns the YAML for argument, which maps the name of each stack to its attribute "services". The error is traefik.ErrUnknown if the
+// traefikConfig returns the YAML for argument, which maps the name of each stack to its attribute "services". The error is traefik.ErrUnknownPort if the
 // result depends on a value that is not known yet.
 func traefikConfig(ctx context.Context, argument types.Dynamic, exposed bool) (string, error) {
 	value, err := argument.ToTerraformValue(ctx)
@@ -102,7 +102,7 @@ func traefikConfig(ctx context.Context, argument types.Dynamic, exposed bool) (s
 // fieldsOf returns the elements of a map, or the attributes of an object.
 func fieldsOf(value tftypes.Value) (fields map[string]tftypes.Value, err error) {
 	if !value.IsKnown() {
-		return nil, traefik.ErrUnknown
+		return nil, traefik.ErrUnknownPort
 	}
 	if value.IsNull() || value.As(&fields) != nil {
 		return nil, errors.New("expected a map, as in { wiki = homelabops_stack.wiki.services }")
@@ -119,7 +119,7 @@ func textOf(value tftypes.Value) (*string, error) {
 	)
 	switch {
 	case !value.IsKnown():
-		return nil, traefik.ErrUnknown
+		return nil, traefik.ErrUnknownPort
 	case value.IsNull():
 		return nil, nil
 	case value.As(&text) == nil:
@@ -169,7 +169,7 @@ func readService(value tftypes.Value, s *traefik.Service) error {
 	// An unknown port is not an error here, because the labels may specify the port themselves.
 	port, err := textOf(fields["port"])
 	switch {
-	case errors.Is(err, traefik.ErrUnknown):
+	case errors.Is(err, traefik.ErrUnknownPort):
 		s.Port = traefik.UnknownPort
 		return nil
 	case port != nil:

@@ -20,7 +20,7 @@ func Config(services []Service, exposedByDefault bool) (string, error) {
 	hasUnknownPort := false // an image has yet to be read; any other error takes precedence
 	for _, s := range services {
 		for _, err := range all.add(s, exposedByDefault) {
-			if errors.Is(err, ErrUnknown) {
+			if errors.Is(err, ErrUnknownPort) {
 				hasUnknownPort = true
 			} else {
 				errs = append(errs, fmt.Errorf("%s: %w", s, err))
@@ -32,7 +32,7 @@ func Config(services []Service, exposedByDefault bool) (string, error) {
 	case err != nil:
 		return "", err
 	case hasUnknownPort:
-		return "", ErrUnknown
+		return "", ErrUnknownPort
 	case len(all.root.children) == 0:
 		return "{}\n", nil
 	}

@@ -90,7 +90,7 @@ func TestALabelThatCannotBeTranslatedLeavesNoRoute(t *testing.T) {
 
 func TestOnlyAMissingPortWaitsForTheImage(t *testing.T) {
 	s := labelled("web")
-	for port, want := range map[int]string{UnknownPort: ErrUnknown.Error(), 0: "exposes no port"} {
+	for port, want := range map[int]string{UnknownPort: ErrUnknownPort.Error(), 0: "exposes no port"} {
 		s.Port = port
 		if _, err := Config([]Service{s}, false); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("port %d: %v", port, err)

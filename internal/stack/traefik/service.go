@@ -25,8 +25,8 @@ type Service struct {
 // UnknownPort is the Port of a service whose image has yet to be read.
 const UnknownPort = -1
 
-// ErrUnknown means that the configuration depends on an UnknownPort.
-var ErrUnknown = errors.New("the port is not known yet")
+// ErrUnknownPort means that the configuration depends on an UnknownPort.
+var ErrUnknownPort = errors.New("the port is not known yet")
 
 // isEnabled reports whether Traefik would route to the service.
 func (s Service) isEnabled(byDefault bool) (bool, error) {
@@ -131,7 +131,7 @@ func (s Service) addServer(protocol string, balancer *node) error {
 	switch {
 	case port != "":
 	case s.Port == UnknownPort:
-		return ErrUnknown
+		return ErrUnknownPort
 	case s.Port == 0:
 		return errors.New("is missing, and the service exposes no port. Add it")
 	default:
