@@ -43,7 +43,7 @@ func (r *Resource) Metadata(_ context.Context, req resource.MetadataRequest, res
 
 // ModifyPlan implements resource.ResourceWithModifyPlan.
 func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
-	note := (*connection.Claims).See
+	note := (*connection.Claims).RecordInState
 	if req.Plan.Raw.IsNull() {
 		note = (*connection.Claims).Leave // a deletion
 	}
@@ -53,7 +53,7 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 
 // Read implements resource.Resource.
 func (r *Resource) Read(ctx context.Context, req resource.ReadRequest, resp *resource.ReadResponse) {
-	r.noteClaim(ctx, req.State, (*connection.Claims).See)
+	r.noteClaim(ctx, req.State, (*connection.Claims).RecordInState)
 	r.Resource.Read(ctx, req, resp)
 }
 

@@ -50,8 +50,8 @@ func (c *Claims) Take(app, kind string, nodes []string) (rival, node string) {
 	return rival, node
 }
 
-// See records that an App is in this configuration's state. The App's plan later calls Take or Leave.
-func (c *Claims) See(app string) {
+// RecordInState records that an App is in this configuration's state. The App's plan later calls Take or Leave.
+func (c *Claims) RecordInState(app string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if _, heard := c.apps[app]; !heard {

@@ -191,7 +191,7 @@ func differs(next, prior types.String) bool { return !next.IsUnknown() && !next.
 func (r *Resource) announceNewServices(c stack.Change, memory stack.PrivateState) {
 	for _, s := range c.Services {
 		if !s.Removed() && memory.Services[s.Want.App.Name] == nil {
-			r.Connection.Claims.See(s.Want.App.Name)
+			r.Connection.Claims.RecordInState(s.Want.App.Name)
 		}
 	}
 }

@@ -24,7 +24,7 @@ func (r *Resource) recordCreation(ctx context.Context, d *stack.Draft, private w
 	for _, s := range d.Project.Services {
 		apps = append(apps, s.App)
 		if r.Connection.Known() {
-			r.Connection.Claims.See(s.App.Name)
+			r.Connection.Claims.RecordInState(s.App.Name)
 		}
 	}
 	return workload.RecordImages(ctx, private, apps...)

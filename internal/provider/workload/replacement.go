@@ -20,7 +20,7 @@ import (
 // checkRenaming runs instead of the usual checks if the new App or instance takes over the data of its old name.
 func (p *Planning) checkRenaming() diag.Diagnostics {
 	name := p.Draft.Want.App.Name
-	p.Connection.Claims.See(name) // tell the plans of other Apps that this configuration has an App with the new name
+	p.Connection.Claims.RecordInState(name) // tell the plans of other Apps that this configuration has an App with the new name
 	class, known := p.Draft.Class()
 	if !known {
 		return nil
