@@ -187,7 +187,8 @@ func (all Services) WrittenFolders(ctx context.Context, server *incus.Client) (w
 			if file := findModifiedFile(ctx, server.UseTarget(cmp.Or(s.Nodes()...)), i, m); file != "" {
 				warnings = append(warnings, app.Warningf("Adopted folder was changed", "%s was changed after volume %s has taken its "+
 					"place, and no service gets that change. Stop what writes there, such as Docker, and copy what you need into the service. "+
-					"To end this warning, run `incus storage volume unset %s %[2]s %[4]s`.", s.AdoptedFolders[m.Volume]+file, m.Volume, m.Pool, app.KeyLastWrite))
+					"To end this warning, run `incus storage volume unset %s %[2]s %[4]s`.", s.AdoptedFolders[m.Volume]+file, m.Volume, m.Pool,
+					app.KeyLastWrite))
 			}
 		}
 	}

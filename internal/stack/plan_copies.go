@@ -135,8 +135,8 @@ func (all Services) withoutCopies(copies []StrandedCopy) Services {
 	return rest
 }
 
-// classifyCopies decides for each StrandedCopy whether the change abandons it, retires it, or is blocked by it (p.Outage). A node is only abandoned if no replica
-// is placed there.
+// classifyCopies decides for each StrandedCopy whether the change abandons it, retires it, or is blocked by it (p.Outage). A node is only abandoned if no
+// replica is placed there.
 func (p *planner) classifyCopies() {
 	for _, nodeCopy := range p.cluster.Copies {
 		switch needed := p.placement.ServicesOn(nodeCopy.Node); {

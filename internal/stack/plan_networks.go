@@ -95,7 +95,8 @@ func (b appBuilder) networkAccess(s compose.Service) network.Access {
 	needsExactSubnet := segment.Address.IsValid() || (segment.Index == 0 && b.Input.Subnet.IsValid())
 	return network.Access{
 		Networks: segment.Networks, Internal: segment.Internal, Address: segment.Address, NeedsItsSubnet: needsExactSubnet,
-		HasFixedAddress: b.hasFixedAddresses, HasPooledNames: s.Deploy.Pooled, HasSpareAddress: b.hasSpareAddresses(s), SpansNodes: b.spansCluster, IsUnencrypted: b.spansCluster && segment.Plain,
+		HasFixedAddress: b.hasFixedAddresses, HasPooledNames: s.Deploy.Pooled, HasSpareAddress: b.hasSpareAddresses(s), SpansNodes: b.spansCluster,
+		IsUnencrypted: b.spansCluster && segment.Plain,
 	}
 }
 

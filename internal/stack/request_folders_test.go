@@ -37,7 +37,9 @@ func TestWhatAnApplyExpectsOfASharedFolder(t *testing.T) {
 		{"a new folder", nil, nil, dataloss.Start{Mark: first}},
 		{"its own", history{"uploads": {Path: folder, Mark: "a-2"}}, nil, dataloss.Start{Mark: second, WasUsed: true, WasMarked: true}},
 		{"another export", history{"uploads": {Path: elsewhere, Mark: "a-2"}}, nil, dataloss.Start{Mark: second}},
-		{"a return to one", history{"uploads": {Path: elsewhere, Mark: "a-2", EarlierPaths: []string{folder}}}, nil, dataloss.Start{Mark: second, WasLeft: true}},
+		{"a return to one", history{
+			"uploads": {Path: elsewhere, Mark: "a-2", EarlierPaths: []string{folder}},
+		}, nil, dataloss.Start{Mark: second, WasLeft: true}},
 		{"a new key", history{"media": {Path: former, Mark: "a-2"}}, renamed, dataloss.Start{Mark: second, GetsCopy: true, CopyIsMarked: true}},
 		{"a copy of a local volume", history{"media": {Path: former, Mark: "a-2"}}, []remount{{from: inFolder(former), to: inSharedStorage(folder)}},
 			dataloss.Start{Mark: first, GetsCopy: true}},
@@ -83,7 +85,9 @@ func TestOnlyANewStackMayStartEmptyOrRestore(t *testing.T) {
 			f := facts{builder: sharingBlueprint()}
 			f.builder.StartsEmpty, f.builder.RestoresBackup = asks, asks
 			if !isNew {
-				f.deployed.services = Services{"shop-web": {Observed: inventory.App{Replicas: map[string]*inventory.Replica{"0": {Active: &inventory.Instance{}}}}}}
+				f.deployed.services = Services{
+					"shop-web": {Observed: inventory.App{Replicas: map[string]*inventory.Replica{"0": {Active: &inventory.Instance{}}}}},
+				}
 			}
 			if got, want := f.expectedDataIn("/mnt", nil), isNew && asks; got.MayBeEmpty != want || got.RestoresBackup != want {
 				t.Errorf("new: %t, asks: %t: got %+v", isNew, asks, got)

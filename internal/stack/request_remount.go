@@ -65,7 +65,8 @@ func mountsOf(a renderer.App) (all []location) {
 		all = append(all, location{volume: renderer.Volume{Path: share.Path, ReadOnly: share.ReadOnly}, folder: "/", networkShare: share.String()})
 	}
 	for n, mount := range all {
-		all[n].inSharedStorage = slices.ContainsFunc(a.Container.Options.SharedVolumes, func(v launcher.SharedVolume) bool { return v.Path == mount.volume.Path })
+		hasSamePath := func(v launcher.SharedVolume) bool { return v.Path == mount.volume.Path }
+		all[n].inSharedStorage = slices.ContainsFunc(a.Container.Options.SharedVolumes, hasSamePath)
 	}
 	slices.SortFunc(all, func(a, b location) int { return strings.Compare(a.volume.Path, b.volume.Path) })
 	return all

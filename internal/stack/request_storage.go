@@ -130,12 +130,15 @@ func (f facts) planVolume(v renderer.Volume, s importSource, remounts []remount)
 		p.refusal = refuse("import_from of %q is %q, but that is only for a named volume. Write the absolute path of its folder", s.UserKey, FromDocker)
 	// Repeat the import of a failed update, or import a folder that running services still write to.
 	case s.ImportFrom != "" && f.deployed.isUnfinishedImport(stored), s.ImportFrom != "" && !exists && mustWaitForStop:
-		return f.planImportInDowntime(deploy.Import{Volume: v, From: s.ImportFrom, Subfolder: s.targetFolder, AdoptRoot: s.adoptedRoot, VolumeExists: exists}, s.UserKey)
+		return f.planImportInDowntime(deploy.Import{
+			Volume: v, From: s.ImportFrom, Subfolder: s.targetFolder, AdoptRoot: s.adoptedRoot, VolumeExists: exists,
+		}, s.UserKey)
 	case f.deployed.isUnfinishedImport(stored):
 		p.warnings.Addf("Import is unfinished", "volume %s has what the import of a failed update has copied, which may be outdated or incomplete. "+
 			"To copy again, set import_from. To start empty, give the volume another name.", name)
 	// The volume exists, and is a leftover or was not filled from this source.
-	case exists && s.ImportFrom != "" && (f.builder.volumeKeys.isUnmounted[name] || !strings.Contains(stored.Config[app.KeyImported], "from "+s.ImportFrom+" at ")):
+	case exists && s.ImportFrom != "" &&
+		(f.builder.volumeKeys.isUnmounted[name] || !strings.Contains(stored.Config[app.KeyImported], "from "+s.ImportFrom+" at ")):
 		p.warnings.Addf("Nothing is imported", "volume %s exists, so %s is not read. Its last import: %s. To import, destroy the stack, and rename the volume "+
 			"with `incus storage volume rename %s %[1]s old-%[1]s`.", name, s.ImportFrom, cmp.Or(stored.Config[app.KeyImported], "none"), stored.Pool)
 	case exists && folder != "" && f.builder.volumeKeys.isUnmounted[name]:

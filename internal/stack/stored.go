@@ -68,7 +68,7 @@ type storedScope struct {
 	Folders       []string `json:"folders,omitempty"`
 	Exclude       []string `json:"exclude,omitempty"`
 	ExcludeCaches bool     `json:"exclude_caches,omitempty"`
-	Shared        string   `json:"shared,omitempty"`
+	SharedFolder  string   `json:"shared,omitempty"`
 }
 
 type storedReplicas struct {

@@ -12,7 +12,7 @@ var tables = []table{
 	{
 		path: "internal/stack/plan_strategy_test.go",
 		rules: []string{
-			"plan_strategy.go", "plan_service_data.go", "plan_change.go usesRestorePoint wasApplied GetsInstances", "plan.go passOnStrategy",
+			"plan_strategy.go", "plan_service_data.go", "plan_change.go usesRestorePoint wasApplied GetsNewInstances", "plan.go passOnStrategy",
 			"plan_rolling.go changesReplicas asksToRoll whyCannotRoll exclusiveDevice whyNotRolling wantsRolling", "plan_writers.go canShareMounts",
 		},
 		excuses: map[string]string{
@@ -239,7 +239,7 @@ var tables = []table{
 			"check_offline.go checkAbandons whyCannotAbandon whyCannotStartElsewhere lostVolumes losesData checkLostData", "check_move.go checkImportNodes",
 		},
 		excuses: map[string]string{
-			`checkLostData: nodeCopy.Recorded is true`: "a change retires a copy without a record only if it also gives up that node",
+			`checkLostData: nodeCopy.WasAbandoned is true`: "a change retires a copy without a record only if it also gives up that node",
 		},
 	},
 	{

@@ -20,7 +20,8 @@ func TestRouteFollowsAnAddressOnlyAfterItHasLeftTheOwnNode(t *testing.T) {
 		after time.Duration
 		moved bool
 	}{
-		{"m2", 0, true}, {"m2", ScanInterval, false}, {OwnNode, 2 * ScanInterval, true}, {"m2", 3 * ScanInterval, false}, {"m3", 2*ScanInterval + PresenceTTL, true},
+		{"m2", 0, true}, {"m2", ScanInterval, false}, {OwnNode, 2 * ScanInterval, true}, {"m2", 3 * ScanInterval, false},
+		{"m3", 2*ScanInterval + PresenceTTL, true},
 	} {
 		if got := s.Record(first, step.node, start.Add(step.after)); got != step.moved {
 			t.Errorf("seen on %q after %s: moved is %t", step.node, step.after, got)

@@ -27,7 +27,8 @@ func (l Listing) WhyHidden(service string) string {
 	if slices.Contains(l.SecretLabels, LabelFile) { // Secret lists the names of the withheld labels, or this placeholder
 		return fmt.Sprintf("%s has label_file, which is not read, so Docker's socket can't list it. %s Move the file's lines to labels.", service, risk)
 	}
-	return fmt.Sprintf("%s has a secret in the label %s, so Docker's socket doesn't list it. %s %s", service, strings.Join(l.SecretLabels, ", "), risk, shareAdvice)
+	return fmt.Sprintf("%s has a secret in the label %s, so Docker's socket doesn't list it. %s %s", service, strings.Join(l.SecretLabels, ", "), risk,
+		shareAdvice)
 }
 
 // Warnings returns a warning if the socket withholds the service or some of its labels from its clients.

@@ -75,7 +75,9 @@ func TestWhatANewVersionIsHeldTo(t *testing.T) {
 		"UDP that doesn't":            {Evidence{Baseline: names, OpenPorts: listens(53)}, "fault: it doesn't listen on port 53/udp any more"},
 		"a closed page":               {Evidence{Responses: closed, OpenPorts: listens(81), HasHealthCheck: true}, isClosed},
 		"a closed page without a way": {Evidence{OpenPorts: listens(81)}, "fault: it doesn't listen on port 80 any more"},
-		"the port of a broken page":   {Evidence{Baseline: answer(500), Responses: closed, OpenPorts: listens()}, "fault: it doesn't listen on port 80 any more"},
+		"the port of a broken page": {
+			Evidence{Baseline: answer(500), Responses: closed, OpenPorts: listens()}, "fault: it doesn't listen on port 80 any more",
+		},
 		"an unnamed port for another": {Evidence{Baseline: answer(200, unnamed), Responses: closed, OpenPorts: listens(81)}, gone},
 		"an unnamed port and a check": {Evidence{Baseline: answer(200, unnamed), Responses: closed, HasHealthCheck: true}, gone},
 		"an unnamed port and no more": {Evidence{Baseline: answer(200, unnamed), Responses: closed, OpenPorts: listens()}, isClosed},
@@ -110,7 +112,8 @@ func TestWhatANewVersionIsHeldTo(t *testing.T) {
 		"a new form for logins":  {Evidence{Responses: answer(200, at("/users/sign_in"), sized(9))}, ""},
 		"a login in front of it": {Evidence{Responses: answer(404, at("/oauth2/start"))}, ""},
 		"a login that is missing": {
-			Evidence{Baseline: answer(200, at("/login")), Responses: answer(404, at("/login"))}, "fault: answers 404 Not Found, but the old version answered 200",
+			Evidence{Baseline: answer(200, at("/login")), Responses: answer(404, at("/login"))},
+			"fault: answers 404 Not Found, but the old version answered 200",
 		},
 	} {
 		if c.Baseline == nil {

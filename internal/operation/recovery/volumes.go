@@ -85,7 +85,9 @@ func (j *Job) planVolumes(ctx context.Context, opened *openedBackup) (map[string
 
 	all, configured := map[string]volume.Partial{}, j.desiredVolumes()
 	for _, v := range opened.Volumes {
-		p := volume.Partial{Location: inventory.Location{Pool: host.Root()["pool"], Node: node}, Owner: j.owner(), FinalName: v.Name, Config: maps.Clone(v.Config)}
+		p := volume.Partial{
+			Location: inventory.Location{Pool: host.Root()["pool"], Node: node}, Owner: j.owner(), FinalName: v.Name, Config: maps.Clone(v.Config),
+		}
 		at := slices.IndexFunc(configured, func(desired desiredVolume) bool { return desired.matches(v.Identity) })
 		if at >= 0 {
 			desired := configured[at]

@@ -28,8 +28,8 @@ type Sandbox struct {
 	Engine *rollout.Engine
 	Wants  []plan.Request // the requests for the live Apps
 	Layout network.Layout // provides the DNS names by which the Apps find each other; empty for a single App
-	// ReplaceHostPath returns a device to mount instead of one that mounts a path of the server. If ReplaceHostPath is nil or returns nil, the sandbox mounts the real
-	// path read-only.
+	// ReplaceHostPath returns a device to mount instead of one that mounts a path of the server. If ReplaceHostPath is nil or returns nil, the sandbox mounts
+	// the real path read-only.
 	ReplaceHostPath func(device map[string]string) map[string]string
 	// BackedUpShares names the network shares that ReplaceHostPath may replace too.
 	BackedUpShares []string

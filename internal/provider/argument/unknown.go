@@ -46,8 +46,8 @@ func (all Unknowns) Has(argument string) bool {
 	return slices.ContainsFunc(all, func(u Unknown) bool { return u.Argument == argument })
 }
 
-// AssumeUnknowns returns a copy of config in which each unknown value is replaced with its value in state, or is left out if state has none. It also returns the
-// list of those values. Write-only arguments stay unknown, because a plan needs no secrets, and so do "running" and "timeouts".
+// AssumeUnknowns returns a copy of config in which each unknown value is replaced with its value in state, or is left out if state has none. It also returns
+// the list of those values. Write-only arguments stay unknown, because a plan needs no secrets, and so do "running" and "timeouts".
 func AssumeUnknowns(config tfsdk.Config, state tftypes.Value) (tfsdk.Config, Unknowns) {
 	var unknown Unknowns
 	written, prior := maps.Clone(entriesOf(config.Raw)), entriesOf(state)

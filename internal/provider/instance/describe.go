@@ -55,7 +55,8 @@ func (d *description) readConfig(raw *incus.Instance, notes bool) {
 		variable, isVariable := strings.CutPrefix(key, "environment.")
 		limit, isLimit := strings.CutPrefix(key, "limits.")
 		switch {
-		case strings.HasPrefix(key, "volatile."), strings.HasPrefix(key, "image."), renderer.IsContainerKey(key), domain.IsReservedKey(key), renderer.IsAnnotation(key) && !notes:
+		case strings.HasPrefix(key, "volatile."), strings.HasPrefix(key, "image."), renderer.IsContainerKey(key), domain.IsReservedKey(key),
+			renderer.IsAnnotation(key) && !notes:
 		case isVariable:
 			environment[variable] = value
 		case isLimit && slices.Contains(argument.LimitNames(raw.Type == vm), limit):

@@ -83,7 +83,8 @@ func readArguments(ctx context.Context, m *model, project string) (stack.Argumen
 
 	for name, value := range m.Overrides.Elements() {
 		var override overrideModel
-		if object, _ := value.(types.Object); d.IsObjectSet("overrides", object) && d.DecodeFields(ctx, path.Root("overrides").AtMapKey(name), object, &override) {
+		object, _ := value.(types.Object)
+		if d.IsObjectSet("overrides", object) && d.DecodeFields(ctx, path.Root("overrides").AtMapKey(name), object, &override) {
 			d.readOverride(ctx, name, override)
 		}
 	}
@@ -100,7 +101,8 @@ func (d *argumentReader) readNetwork() {
 	d.ListenAddress = d.Text("listen_address", d.config.ListenAddress)
 	if d.ListenAddress != "" {
 		if ip, err := netip.ParseAddr(d.ListenAddress); err != nil || !ip.Is4() || !ip.IsGlobalUnicast() {
-			d.Refuse(path.Root("listen_address"), "Invalid listen address", "%q is not an IPv4 address that clients can reach, such as 203.0.113.7.", d.ListenAddress)
+			d.Refuse(path.Root("listen_address"), "Invalid listen address", "%q is not an IPv4 address that clients can reach, such as 203.0.113.7.",
+				d.ListenAddress)
 		}
 	}
 

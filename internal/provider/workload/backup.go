@@ -39,8 +39,8 @@ func (p Protection) backupPolicy() recovery.Policy {
 	return new(argument.Reader).Backup(context.Background(), p.Backup)
 }
 
-// ExtendTimeouts returns l adjusted for backups. An apply that restores or drills a backup may have to download any amount of data, and a refresh may have to wait
-// while a backup freezes the instances.
+// ExtendTimeouts returns l adjusted for backups. An apply that restores or drills a backup may have to download any amount of data, and a refresh may have to
+// wait while a backup freezes the instances.
 func (p Protection) ExtendTimeouts(l TimeLimits, restorePoint types.String) TimeLimits {
 	policy := p.backupPolicy()
 	restorePointIsBackup := app.BackupID(restorePoint.ValueString()) != ""

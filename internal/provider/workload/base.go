@@ -125,8 +125,8 @@ func (r *Base) NotesFilter(req resource.ModifyPlanRequest, resp *resource.Modify
 	return notes
 }
 
-// DiagnoseProblems sorts the problems that the checks of a plan have found on the server into warnings and errors. Missing objects are only warnings, because the
-// same apply may create them.
+// DiagnoseProblems sorts the problems that the checks of a plan have found on the server into warnings and errors. Missing objects are only warnings, because
+// the same apply may create them.
 func (r *Base) DiagnoseProblems(name string, problems []inventory.Problem) (warnings app.Warnings, errs diag.Diagnostics) {
 	var missing []string
 	for _, p := range problems {

@@ -29,7 +29,9 @@ func TestWhenANewNameIsRefused(t *testing.T) {
 		{what: "after a destroy", state: state{ToRename: one}, consents: true},
 		{what: "beside the old one", state: state{ToRename: one, OldInstances: running}, consents: true, want: "still runs"},
 		{what: "shared volumes", state: state{SharedFolder: "/mnt/default/web"}, replaces: true, consents: true, want: "rename that folder"},
-		{what: "shared volumes that are in use", state: state{SharedFolder: "/mnt/web", HasHistory: true, OldInstances: running}, consents: true, want: "still runs"},
+		{what: "shared volumes that are in use", state: state{
+			SharedFolder: "/mnt/web", HasHistory: true, OldInstances: running,
+		}, consents: true, want: "still runs"},
 		{what: "an obstacle", state: state{ToRename: one, Obstacle: "instance blog exists"}, consents: true, want: "instance blog exists."},
 		{what: "both names have data", state: state{ToRename: one, Conflicting: one}, replaces: true, consents: true, want: "the earlier data of this name"},
 		{what: "renamed_from is left over", state: state{ToRename: one, Conflicting: one, OldInstances: running}, consents: true},

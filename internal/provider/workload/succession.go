@@ -51,8 +51,8 @@ func (s Succession) Save(ctx context.Context, private outcome.PrivateSetter) dia
 	return outcome.Save(ctx, private, successionKey, s)
 }
 
-// KeepsNameAndRepo reports whether the successor has the same name and repository as the resource in state. The destroy of a backup, a monitor or a network then
-// leaves the resource's agent containers in place, because the successor replaces them itself and can roll that back.
+// KeepsNameAndRepo reports whether the successor has the same name and repository as the resource in state. The destroy of a backup, a monitor or a network
+// then leaves the resource's agent containers in place, because the successor replaces them itself and can roll that back.
 func (s Succession) KeepsNameAndRepo(state tftypes.Value) bool {
 	return s.NewName == stringAttribute(state, "name") && s.Repository == stringAttribute(state, "repository")
 }

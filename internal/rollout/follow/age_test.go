@@ -164,7 +164,9 @@ func TestWhatHoldsABuildOfAgeBack(t *testing.T) {
 		{what: "an objection comes first", latest: "c", objection: "major", unchecked: true, chosen: "b", held: "major"},
 		{what: "a silent registry offers no build", objection: "major", unchecked: true},
 	} {
-		record := Record{Running: Build{Digest: "a"}, Latest: Build{Digest: c.latest}, Pending: []PendingBuild{seenOn(2, "b"), seenOn(9, "c")}, CheckedAt: day(10)}
+		record := Record{
+			Running: Build{Digest: "a"}, Latest: Build{Digest: c.latest}, Pending: []PendingBuild{seenOn(2, "b"), seenOn(9, "c")}, CheckedAt: day(10),
+		}
 		if c.rejected != "" {
 			record.Reject(c.rejected, "")
 		}

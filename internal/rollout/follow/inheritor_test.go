@@ -31,15 +31,19 @@ func TestBuildThatStartsOnKeptData(t *testing.T) {
 		"another name":                      {heir: Inheritor{VersionArg: "6.0.0", Next: build("6.0.0")}},
 		"another name of a database":        {heir: Inheritor{LastInRegistry: postgres("17"), Next: postgres("18")}, refusal: "the data is from 17"},
 		"gone, and a registry that is down": {heir: Inheritor{SameName: true, IsLastGone: true}},
-		"a followed minor version of a build that was only tried": {heir: Inheritor{SameName: true, FollowsTag: true, NeverPromoted: true, Next: build("5.2.0")}},
+		"a followed minor version of a build that was only tried": {
+			heir: Inheritor{SameName: true, FollowsTag: true, NeverPromoted: true, Next: build("5.2.0")},
+		},
 		"a major version of a build that was only tried": {
 			heir: Inheritor{SameName: true, NeverPromoted: true, Next: build("6.0.0")}, stays: true, held: "another major version than 5.1.0",
 		},
 		"a followed build of the written version": {
-			heir: Inheritor{SameName: true, FollowsTag: true, VersionArg: "5.1.0", Next: Build{Digest: "sha256:new", Version: "5.1.0"}}, stays: true, held: "Apply again",
+			heir: Inheritor{SameName: true, FollowsTag: true, VersionArg: "5.1.0", Next: Build{Digest: "sha256:new", Version: "5.1.0"}}, stays: true,
+			held: "Apply again",
 		},
 		"a type without a downgrade": {
-			heir: Inheritor{LastInRegistry: build("18.0"), VersionArg: "17.5", Plan: plan.Plan{Versions: version.PostgreSQL}}, refusal: "can't be used by version 17.5",
+			heir:    Inheritor{LastInRegistry: build("18.0"), VersionArg: "17.5", Plan: plan.Plan{Versions: version.PostgreSQL}},
+			refusal: "can't be used by version 17.5",
 		},
 		"a type that knows its versions better than its image": {
 			heir: Inheritor{
@@ -48,7 +52,8 @@ func TestBuildThatStartsOnKeptData(t *testing.T) {
 			},
 		},
 		"a type that needs an upgrade": {
-			heir: Inheritor{LastInRegistry: build("17.5"), VersionArg: "18.0", Plan: plan.Plan{Versions: version.PostgreSQL}}, refusal: "its data is from version 17.5",
+			heir:    Inheritor{LastInRegistry: build("17.5"), VersionArg: "18.0", Plan: plan.Plan{Versions: version.PostgreSQL}},
+			refusal: "its data is from version 17.5",
 		},
 	} {
 		h := one.heir

@@ -116,7 +116,8 @@ func (c *Checker) progressLogger(ctx context.Context, instance string, gate *Gat
 			c.Log(ctx, fmt.Sprintf("%s is not healthy yet, %s left: %s", instance, retry.Seconds(gate.Deadline.Sub(now)), gate.Last()), app.ProgressLogFields())
 			return
 		}
-		c.Log(ctx, fmt.Sprintf("%s is healthy and must stay healthy for another %s", instance, retry.Seconds(gate.MinHealthy-now.Sub(since))), app.ProgressLogFields())
+		c.Log(ctx, fmt.Sprintf("%s is healthy and must stay healthy for another %s", instance, retry.Seconds(gate.MinHealthy-now.Sub(since))),
+			app.ProgressLogFields())
 	}
 }
 

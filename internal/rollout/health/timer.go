@@ -32,7 +32,8 @@ func (t *deadlineAdjuster) adjust(ctx context.Context, e verdict.Evidence) {
 		e.Work = c.MeasureWork(ctx)
 	}
 	e.Wait = verdict.Wait{
-		Began: t.began, Now: c.Reader.Clock.Now(), LastChange: e.Wait.LastChange, Limit: t.limit, MinHealthy: t.gate.MinHealthy, IsAdaptive: c.MeasureWork != nil,
+		Began: t.began, Now: c.Reader.Clock.Now(), LastChange: e.Wait.LastChange, Limit: t.limit, MinHealthy: t.gate.MinHealthy,
+		IsAdaptive: c.MeasureWork != nil,
 	}
 
 	v := verdict.Of(e)
@@ -46,9 +47,11 @@ func (t *deadlineAdjuster) adjust(ctx context.Context, e verdict.Evidence) {
 func (t *deadlineAdjuster) log(ctx context.Context, timing verdict.Timing) {
 	switch timing {
 	case verdict.Writing:
-		t.checker.Log(ctx, fmt.Sprintf("%s gets more time while data is written or steps are logged, up to %s", t.instance, retry.Text(verdict.WritingLimit)), app.StepLogFields())
+		t.checker.Log(ctx, fmt.Sprintf("%s gets more time while data is written or steps are logged, up to %s", t.instance, retry.Text(verdict.WritingLimit)),
+			app.StepLogFields())
 	case verdict.Idle:
-		t.checker.Log(ctx, fmt.Sprintf("%s has been idle with the same error for %s; stop waiting", t.instance, retry.Text(verdict.IdleLimit)), app.StepLogFields())
+		t.checker.Log(ctx, fmt.Sprintf("%s has been idle with the same error for %s; stop waiting", t.instance, retry.Text(verdict.IdleLimit)),
+			app.StepLogFields())
 	case verdict.AsSet:
 	}
 }

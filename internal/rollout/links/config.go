@@ -25,7 +25,9 @@ func (l *Set) desiredConfig(p *Placement) link.Config {
 	for _, other := range slices.Concat(l.Online, l.Offline) {
 		// Link.Nodes has an entry for each node that takes part in the bridge's tunnel.
 		if end, has := p.Bridge.Link.Nodes[other.Node.Name]; has && other != p && other.Bridge.Name == p.Bridge.Name {
-			c.Peers = append(c.Peers, link.Peer{Node: other.Node.Name, Endpoint: end.Endpoint, Own: end.LinkAddress, Key: other.publicKey, Away: !other.Node.Online()})
+			c.Peers = append(c.Peers, link.Peer{
+				Node: other.Node.Name, Endpoint: end.Endpoint, Own: end.LinkAddress, Key: other.publicKey, Away: !other.Node.Online(),
+			})
 		}
 	}
 	slices.SortFunc(c.Peers, func(a, b link.Peer) int { return strings.Compare(a.Node, b.Node) })

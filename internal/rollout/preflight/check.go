@@ -133,7 +133,9 @@ func (c PlannedChange) endpointProblems(ctx context.Context) ([]inventory.Proble
 	if c.Want.Endpoint == nil {
 		return nil, nil
 	}
-	endpoint := traffic.Endpoint{Incus: c.Incus, Reader: c.Reader, Want: c.Want.Endpoint, Network: c.Site.Network, Attached: c.Site.NetworkDetails, Before: c.Seen}
+	endpoint := traffic.Endpoint{
+		Incus: c.Incus, Reader: c.Reader, Want: c.Want.Endpoint, Network: c.Site.Network, Attached: c.Site.NetworkDetails, Before: c.Seen,
+	}
 	return endpoint.Check(ctx, c.Incus, c.Site.Mode == fleet.Cluster, c.Plan.Has(plan.Replace))
 }
 

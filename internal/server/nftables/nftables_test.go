@@ -44,7 +44,9 @@ func TestWhichRulesANodeHasLost(t *testing.T) {
 		raw.ExpandedDevices = map[string]map[string]string{"eth0": {"network": network}, "root": {"type": "disk"}}
 		if reports {
 			raw.Config[renderer.RawLXCKey] = nftables.LogFolder
-			raw.Devices = map[string]map[string]string{"port": {"type": "proxy", "nat": "true"}, "relay": {"type": "proxy"}, "odd": {"type": "none", "nat": "true"}}
+			raw.Devices = map[string]map[string]string{
+				"port": {"type": "proxy", "nat": "true"}, "relay": {"type": "proxy"}, "odd": {"type": "none", "nat": "true"},
+			}
 		}
 		return raw
 	}

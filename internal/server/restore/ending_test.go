@@ -57,7 +57,9 @@ func TestWhatIsKeptBeforeARestore(t *testing.T) {
 		since   time.Duration // from the journal to the last start
 		want    want
 	}{
-		{"a later apply keeps what a running database has written", Journal{IsDataInUse: true}, KeepAll, idle, want{saveInterrupted: true, recordRestoring: true}},
+		{"a later apply keeps what a running database has written", Journal{IsDataInUse: true}, KeepAll, idle, want{
+			saveInterrupted: true, recordRestoring: true,
+		}},
 		{"it doesn't take half-restored data for that", Journal{IsDataInUse: true, IsRestoring: true}, KeepAll, idle, want{}},
 		{"an apply discards what its new version wrote without clients", Journal{}, KeepNoted, ran, want{recordRestoring: true}},
 		{"an apply keeps what clients could write", Journal{FailedPoint: served}, KeepNoted, ran, want{saveFailedData: true, recordRestoring: true}},
@@ -67,7 +69,9 @@ func TestWhatIsKeptBeforeARestore(t *testing.T) {
 		{"the user can have all discarded", Journal{FailedPoint: served}, KeepNothing, ran, want{deleteFailedData: true, recordRestoring: true}},
 		{"half-restored data is not kept", Journal{FailedPoint: served, IsRestoring: true}, KeepAll, idle, want{}},
 		{"what was kept before the restore began is not deleted", Journal{FailedPoint: served, IsRestoring: true}, KeepNothing, idle, want{}},
-		{"half-restored data is kept if an instance has run on it", Journal{IsRestoring: true}, KeepAll, ran, want{saveInterrupted: true, recordRestoring: true}},
+		{"half-restored data is kept if an instance has run on it", Journal{IsRestoring: true}, KeepAll, ran, want{
+			saveInterrupted: true, recordRestoring: true,
+		}},
 	} {
 		c.journal.LastStart = noon
 		if got := c.journal.stepsBeforeRestore(c.keep, noon.Add(c.since)); got != c.want {

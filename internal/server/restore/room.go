@@ -10,8 +10,8 @@ type RetentionRoom struct {
 	Update    bool `json:"update,omitempty"`     // an update to another image
 }
 
-// RetentionRoomFor computes the RetentionRoom for the restore points of a stack, which must be sorted newest first. keep is rollout.keep_snapshots. If in doubt, it
-// reports that there is no room.
+// RetentionRoomFor computes the RetentionRoom for the restore points of a stack, which must be sorted newest first. keep is rollout.keep_snapshots. If in
+// doubt, it reports that there is no room.
 func RetentionRoomFor(all []Point, keep int) RetentionRoom {
 	if len(all) == 0 {
 		return RetentionRoom{}

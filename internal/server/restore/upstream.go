@@ -176,7 +176,8 @@ func uncoveredDiskWarnings(i *inventory.Instance, devices []string) []inventory.
 	var all []inventory.Problem
 	for _, name := range slices.Sorted(maps.Keys(i.OwnDevices)) {
 		if !slices.Contains(devices, name) && app.HasDataDisk(map[string]map[string]string{name: i.OwnDevices[name]}) {
-			all = append(all, inventory.Warning("Upstream data is not rolled back", "a restore point has only its volumes, not the data of its device %q", name))
+			all = append(all,
+				inventory.Warning("Upstream data is not rolled back", "a restore point has only its volumes, not the data of its device %q", name))
 		}
 	}
 	return all

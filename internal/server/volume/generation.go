@@ -148,7 +148,8 @@ func (s *Store) DeleteCreatedFor(ctx context.Context, candidate *inventory.Insta
 		if errors.Is(err, incus.ErrNotFound) {
 			continue
 		}
-		if err == nil && (run == "" || have.Config[app.KeyRun] != run || have.Config[app.KeyApp] != s.App || app.InCurrentFormat(have.Config)[app.KeyReplica] == "") {
+		if err == nil &&
+			(run == "" || have.Config[app.KeyRun] != run || have.Config[app.KeyApp] != s.App || app.InCurrentFormat(have.Config)[app.KeyReplica] == "") {
 			continue
 		}
 		if err == nil {

@@ -197,7 +197,9 @@ func (s *Store) DeleteAll(ctx context.Context, hasHeir bool) error {
 		if hasHeir {
 			continue
 		}
-		s.Warn(Kept, "volume %s in %s was kept with its data. A new resource with name = %q will use it again. To delete it, run `incus storage volume delete %s %s`. To have volumes deleted when their App is destroyed, set retain = false.", v.Name, v.Location, s.App, v.Pool, v.Name)
+		s.Warn(Kept, "volume %s in %s was kept with its data. A new resource with name = %q will use it again. "+
+			"To delete it, run `incus storage volume delete %s %s`. To have volumes deleted when their App is destroyed, set retain = false.",
+			v.Name, v.Location, s.App, v.Pool, v.Name)
 	}
 	for _, v := range rest {
 		if err := s.deleteCopy(ctx, v.Location, &v.StorageVolume); err != nil {

@@ -29,7 +29,8 @@ func (s *Set) CheckExisting() []inventory.Problem {
 	var all []inventory.Problem
 	for _, v := range s.Unshared() {
 		if pool := fleet.Find(s.store.Pools, v.Pool); v.Want.Existing != "" && pool.RestoresOnlyLatest() {
-			all = append(all, inventory.Problem{WarningTitle: "Later snapshots block a rollback", Err: fmt.Errorf("pool %q (%s) restores only the latest snapshot, "+
+			all = append(all, inventory.Problem{WarningTitle: "Later snapshots block a rollback", Err: fmt.Errorf("pool %q (%s) restores "+
+				"only the latest snapshot, "+
 				"and the provider never replaces the existing volume %q. If a schedule or another tool takes a snapshot during a failed update, "+
 				"the App stays down until you delete that snapshot. Pause such tools during the apply", pool.Name, pool.Driver, v.Name)})
 		}

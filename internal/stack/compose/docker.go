@@ -74,7 +74,8 @@ var incompatibleImages = []struct {
 		Incompatibility{"creates containers", "run it on a virtual machine with Docker", false},
 	},
 	{imagePattern(`sablier|ofelia|docker-crontab`), Incompatibility{
-		"starts containers, or commands in them", "run its jobs as services of their stacks (" + app.ManualURL + "guides/stack-commands.md#run-a-scheduled-job)", false,
+		"starts containers, or commands in them",
+		"run its jobs as services of their stacks (" + app.ManualURL + "guides/stack-commands.md#run-a-scheduled-job)", false,
 	}},
 	{
 		imagePattern(`nginx-proxy|docker-gen|acme-companion|letsencrypt-nginx-proxy-companion`),

@@ -123,7 +123,8 @@ func TestOfficialRunInFreshFolders(t *testing.T) {
 	phase := func(script string) string {
 		t.Helper()
 		command := exec.CommandContext(t.Context(), "bash", "-ec", fmt.Sprintf(
-			"cp -R %[1]s/. %[2]s/. .; $TERRAFORM init -input=false >/dev/null; %[3]s; cp .terraform.lock.hcl %[2]s; [ ! -e terraform.tfstate ] || cp terraform.tfstate %[2]s",
+			"cp -R %[1]s/. %[2]s/. .; $TERRAFORM init -input=false >/dev/null; %[3]s; "+
+				"cp .terraform.lock.hcl %[2]s; [ ! -e terraform.tfstate ] || cp terraform.tfstate %[2]s",
 			run.w.Dir, kept, script))
 		command.Dir = t.TempDir()
 		command.Env = append(s.overHTTPS(), "HOME="+t.TempDir(), "PATH=/usr/bin:/bin", "TERRAFORM="+run.w.CLI, "TF_CLI_ARGS=-no-color", "CHECKPOINT_DISABLE=1")

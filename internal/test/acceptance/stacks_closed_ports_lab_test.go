@@ -26,9 +26,11 @@ const needyService = `    image: "example/service:${TAG}"
 
 // nginxFor returns a service that publishes a port, and forwards it to an address.
 func nginxFor(port int, to, more string) string {
-	return fmt.Sprintf(`  proxy: {image: "nginx:1.28.0", restart: always, ports: ["%d:80"], configs: [{source: site, target: /etc/nginx/conf.d/default.conf}], %s}
+	return fmt.Sprintf(`  proxy: {image: "nginx:1.28.0", restart: always, ports: ["%d:80"],
+    configs: [{source: site, target: /etc/nginx/conf.d/default.conf}], %s}
 configs:
-  site: {content: "upstream to { server %s max_fails=0; keepalive 4; } server { location /release { proxy_http_version 1.1; proxy_set_header Connection ''; proxy_pass http://to; } }"}
+  site: {content: "upstream to { server %s max_fails=0; keepalive 4; }
+    server { location /release { proxy_http_version 1.1; proxy_set_header Connection ''; proxy_pass http://to; } }"}
 `, port, more, to)
 }
 

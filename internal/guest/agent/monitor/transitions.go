@@ -54,7 +54,9 @@ func (s *AlertState) update(result pollResult, now time.Time) (reports []Report)
 		if s.closeIfResolved(subject, result, now) {
 			t := s.recentlyEnded[subject]
 			headline, _, _ := strings.Cut(t.Text, ". ")
-			reports = append(reports, Report{Text: fmt.Sprintf("RESOLVED at %s: %s.", backup.When(t.healthySince), headline), IsResolved: true, OpenAlerts: len(s.Open)})
+			reports = append(reports, Report{
+				Text: fmt.Sprintf("RESOLVED at %s: %s.", backup.When(t.healthySince), headline), IsResolved: true, OpenAlerts: len(s.Open),
+			})
 		}
 	}
 	return reports
