@@ -52,7 +52,7 @@ func (s Scope) ExcludedIn(root string) (patterns []string) {
 	for _, entry := range s.Exclude {
 		if pattern, ok := strings.CutPrefix(entry, root+"/"); ok {
 			patterns = append(patterns, pattern)
-		} else if root == s.SharedFolder && s.FolderOf(entry) == "" { // the entry begins with a volume key, which is a subfolder of Shared
+		} else if root == s.SharedFolder && s.FolderOf(entry) == "" { // the entry begins with a volume key, which is a subfolder of SharedFolder
 			patterns = append(patterns, entry)
 		}
 	}

@@ -50,7 +50,7 @@ type Adviser interface {
 	Advise(a App) app.Warnings
 }
 
-// OverrideValidator is a Renderer that requires some settings to be the same on all replicas. Accord returns an error if a replica
+// OverrideValidator is a Renderer that requires some settings to be the same on all replicas. ValidateOverrides returns an error if a replica
 // overrides such a setting. It receives the App first without the replica's overrides, then with them.
 type OverrideValidator interface {
 	ValidateOverrides(a, own App) error

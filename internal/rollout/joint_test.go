@@ -133,7 +133,8 @@ func (w *wiki) expect(version, data string) {
 	w.T.Helper()
 	var got []string
 	for _, i := range w.Server.Instances() {
-		left := i.Config[app.KeyPending] + i.Config[app.KeyJournal] + i.Config[app.KeySuspension] + i.Config[app.KeyRestartsOff] + i.Config[inventory.ExchangeKey]
+		left := i.Config[app.KeyPending] + i.Config[app.KeyJournal] + i.Config[app.KeySuspension] + i.Config[app.KeyRestartsOff] +
+			i.Config[inventory.ExchangeKey]
 		got = append(got, strings.TrimSpace(i.Name+" "+i.Status+" "+left))
 	}
 	slices.Sort(got)

@@ -66,7 +66,7 @@ func (s *scope) resolveJournal(ctx context.Context, seen inventory.App, keep res
 // stopped.
 func (e *Engine) recoverAndObserve(ctx context.Context, wants []plan.Request, results []Result) (*group, []string, error) {
 	g, err := e.observe(ctx, wants, results)
-	// Returning lists the new members of a cluster whose restore is unfinished.
+	// RestoredMembers lists the new members of a cluster whose restore is unfinished.
 	wasInterrupted := func(r *run) bool { return r.seen.Journal != nil || len(r.seen.RestoredMembers()) > 0 }
 	at := slices.IndexFunc(g.runs, wasInterrupted)
 	if at < 0 {

@@ -20,7 +20,7 @@ import (
 // during its settle time. This file also checks the other services of its stack, such as a web server in front of it, whose pages the new version
 // may have broken. It also explains a failed page check to the user.
 //
-// Of a replica, rep.next is the instance that serves after the update. Its Pages are the responses from before the update, and its Visits the
+// Of a replica, rep.next is the instance that serves after the update. Its BaselinePages are the responses from before the update, and its PageResults the
 // results of the page check so far.
 
 // newPageProbeSettings returns the settings with which a health.Checker requests the App's pages.

@@ -17,7 +17,7 @@ import (
 // to the new one, and the old volumes become a restore point with which the user can undo the return.
 //
 // The new members carry the tag app.KeyPendingReturn until the end, so that a later apply or destroy can finish or undo an interrupted return.
-// inventory.App.Returning lists the instances with this tag. Its value is the name of the restore point that the old cluster becomes.
+// inventory.App.RestoredMembers lists the instances with this tag. Its value is the name of the restore point that the old cluster becomes.
 
 // findVolumesToClone finds the restore point's volumes, which are cloned for the new cluster.
 func (r *run) findVolumesToClone(ctx context.Context) error {

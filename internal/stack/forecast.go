@@ -238,7 +238,8 @@ func (f facts) hasLocalVolumes() bool {
 // lacksBridge reports whether the App's bridge may not exist yet, so that the apply has to create it.
 func (c *forecaster) lacksBridge(a renderer.App) bool {
 	usesNetwork := func(m network.Member) bool { return c.facts.builder.Network.ForBridge(m.Bridge).Name() == a.Network }
-	// Former is the network layout before the apply. If it is Partial, it lacks the services on an offline node, so it can't show that a bridge is new.
+	// FormerLayout is the network layout before the apply. If it is IsFormerPartial, it lacks the services on an offline node, so it can't show that a bridge
+	// is new.
 	return !c.deployment.IsFormerPartial && !slices.ContainsFunc(c.deployment.FormerLayout, usesNetwork)
 }
 

@@ -202,7 +202,7 @@ func (all Services) WasCreated() bool {
 	return !all.Empty() && !all.any(func(s *Service) bool { return s.Observed.Unfinished() })
 }
 
-// adoptedFolders returns the server folders that volumes have already replaced, for compose.Input.Copied.
+// adoptedFolders returns the server folders that volumes have already replaced, for compose.Input.CopiedFolders.
 func (all Services) adoptedFolders() (folders []string) {
 	for _, s := range all.Sorted() {
 		folders = slices.AppendSeq(folders, maps.Values(s.AdoptedFolders))

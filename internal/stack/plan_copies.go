@@ -46,7 +46,7 @@ func (c *Cluster) readCopies(
 		}
 
 		nodeCopy := StrandedCopy{Abandoned: inventory.Abandoned{Project: cmp.Or(e.Incus.Project(), "default"), Stack: stack, Node: node}, IsFenced: true}
-		// Idles means that a fenced instance can boot without running its program. Like Fenced, it is true until an instance shows otherwise.
+		// Idles means that a fenced instance can boot without running its program. Like IsFenced, it is true until an instance shows otherwise.
 		nodeCopy.Idles = true
 		fenced := usersOf(profiles, nodeCopy.Fence().Name)
 		for _, raw := range project.Instances {

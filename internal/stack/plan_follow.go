@@ -15,7 +15,7 @@ import (
 )
 
 // This file implements the following of image tags: if a tag now points to a new build, the services with that image are updated to it. An update can
-// be held back, for example if it is unsafe for the data. Package follow has the rules, and Memory.Tags the state.
+// be held back, for example if it is unsafe for the data. Package follow has the rules, and Memory.ImageTags the state.
 
 // followTags plans an update for each image whose tag has moved. Services with the same image are updated together or not at all.
 func (p *planner) followTags() {
@@ -105,7 +105,7 @@ func (c Change) whyHeld(tag follow.Tag) string {
 // updateOf describes the update of a service to the latest build of its tag, for package follow. The update counts as affecting data if any service
 // of the stack has data, because a new version can migrate the data of other services too.
 func (c Change) updateOf(s ServiceChange, record *follow.Record) follow.Update {
-	// Running is the running build. Plan and Without are the plans with and without the new build, and Written is the user's `version` override.
+	// Running is the running build. Plan and OldImagePlan are the plans with and without the new build, and VersionArg is the user's `version` override.
 	u := follow.Update{
 		From: record.Running.Version, To: record.Latest.Version, Plan: s.Plan, OldImagePlan: s.Plan,
 		Database: record.Running.DatabaseOrZero(), NextDatabase: record.Latest.DatabaseOrZero(), VersionArg: c.Overrides[s.Name].Version,

@@ -91,7 +91,7 @@ func (c Change) needsNoRestart(s ServiceChange) bool {
 
 	keepsServing := s.movesWithoutDowntime || (!s.Plan.Has(plan.Replace, plan.Start) && (c.onlyChangesNodes(s) || !s.changesReplicas()))
 	hasSameConfig := maps.Equal(s.existing.KeyDigests, shortDigests(s.compose.Keys))
-	// A service also restarts if it asks to after the update of another one (Follows), or if its network is set up inside the container (Special).
+	// A service also restarts if it asks to after the update of another one (Follows), or if its network is set up inside the container (NeedsSetup).
 	return keepsServing && hasSameConfig && !s.compose.Follows && !s.Want.App.Container.Options.Network.NeedsSetup()
 }
 

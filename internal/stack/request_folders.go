@@ -88,7 +88,7 @@ func (f facts) expectedDataIn(folder string, remounts []remount) dataloss.Start 
 		}
 		s.GetsCopy = true                        // the user is told to copy the data of the old mount here
 		for _, former := range history.Folders { // a copy under a new key inherits the mark of the old folder
-			// Vouches is true for the mark of the same volume with the same or a higher serial number.
+			// IsSameOrNewer is true for the mark of the same volume with the same or a higher serial number.
 			isLater := last.Mark == "" || dataloss.ParseMark(former.Mark).IsSameOrNewer(dataloss.ParseMark(last.Mark))
 			if isLater && m.from.inSharedStorage && app.PathIsWithin(m.from.sharedPath(), former.Path) {
 				last.Mark = former.Mark
@@ -103,7 +103,7 @@ func (f facts) expectedDataIn(folder string, remounts []remount) dataloss.Start 
 	return s
 }
 
-// formerFolders returns the folders that the volume used before it moved to folder. It is the value of plan.SharedFolder.Left after the change.
+// formerFolders returns the folders that the volume used before it moved to folder. It is the value of plan.SharedFolder.EarlierPaths after the change.
 func (f facts) formerFolders(folder string) []string {
 	name := path.Base(folder)
 	all := append(slices.Clone(f.deployed.dataHistory.History.Folders[name].EarlierPaths), f.lastSharedFolders()[name])

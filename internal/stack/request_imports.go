@@ -25,7 +25,7 @@ type dataPath struct {
 // name returns "SERVICE:PATH", which is how the argument `volumes` refers to the path.
 func (d dataPath) name() string { return d.service + ":" + d.containerPath }
 
-// key returns the key of the path's settings in Arguments.Storage.
+// key returns the key of the path's settings in Arguments.VolumeSettings.
 func (d dataPath) key() string { return compose.KeyOf(d.name()) }
 
 // mountedFolder returns the folder that the service mounts, which contains the data path.

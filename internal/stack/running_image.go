@@ -16,7 +16,7 @@ func RunningImage(config map[string]string) (string, version.Database) {
 	return r.Summary.Image, r.Summary.ImageInfo.Database
 }
 
-// RunningArguments returns the stack's serialized arguments (see Arguments.Packed) from the Incus configuration of a service's instance, and whether
+// RunningArguments returns the stack's serialized arguments (see Arguments.Serialized) from the Incus configuration of a service's instance, and whether
 // the service is on a network shared with other stacks.
 func RunningArguments(config map[string]string) (packed string, sharesNetwork bool) {
 	r, err := parseRecord(config[app.KeyArguments])

@@ -148,13 +148,7 @@ var tables = []table{
 	{path: "internal/server/temporary/names_test.go", rules: []string{"names.go"}},
 	{path: "internal/server/volume/folder_test.go", rules: []string{"folder.go Untouched FateOf"}},
 	{path: "internal/stack/request_files_test.go", rules: []string{"request_files.go isMountedWritable copiedAfter"}},
-	{
-		path:  "internal/guest/agent/folders_test.go",
-		rules: []string{"folders.go Merge"},
-		excuses: map[string]string{
-			`Merge: statErr == nil is true`: deletedMeanwhile,
-		},
-	},
+	{path: "internal/guest/agent/folders_test.go", rules: []string{"folders.go Merge"}},
 	{path: "internal/rollout/history_outside_test.go", rules: []string{"history_outside.go writesOutside"}},
 	{path: "internal/rollout/history_test.go", rules: []string{"history.go writableCandidates"}},
 	{path: "internal/server/plan/history_test.go", rules: []string{"history.go LastBuildOnData"}},

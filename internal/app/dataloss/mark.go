@@ -63,7 +63,7 @@ func (m Mark) NewestAmong(found []Mark) Mark {
 func (m Mark) IsSameOrNewer(wanted Mark) bool { return m.ID == wanted.ID && m.Serial >= wanted.Serial }
 
 // Next returns the mark to write into a folder so that all other copies of the volume become outdated. m is the volume's last known mark, and found
-// is the mark that the folder has now, as selected by Mark.Among.
+// is the mark that the folder has now, as selected by Mark.NewestAmong.
 func (m Mark) Next(found Mark) Mark {
 	if found.IsSameOrNewer(m) {
 		m = found

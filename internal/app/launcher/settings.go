@@ -20,7 +20,7 @@ const (
 	Folder = "/dev/.launcher"
 	// WaitingFile is a file that exists while the launcher delays the start of the program. Its content tells what the launcher is waiting for.
 	WaitingFile = Folder + "/waiting"
-	// Staging is the folder below which the provider writes the files of Options.Staged.
+	// Staging is the folder below which the provider writes the files of Options.StagedFiles.
 	Staging = "/.launcher-files"
 )
 
@@ -54,7 +54,7 @@ type Settings struct {
 	// StopSignal is the signal that stops the program. It is set in two cases: with RestartOnFailure, so that an exit after this signal causes no
 	// restart, and for a service that joins another service's network and that Incus restarts, so that the launcher can restart it cleanly.
 	StopSignal string `json:"stop_signal,omitempty"`
-	// StopSeconds is how long the program may take to exit after StopSignal. It is set with Network.Joins.
+	// StopSeconds is how long the program may take to exit after StopSignal. It is set with Network.JoinedInstance.
 	StopSeconds int `json:"stop_seconds,omitempty"`
 
 	// BridgeAddress is the server's address on the bridge that eth0 is attached to. It is set with Network.LAN.
@@ -139,7 +139,7 @@ const (
 	PostStart = "post_start"
 	PreStop   = "pre_stop"
 	Connect   = "connect" // tries a TCP connection to ADDRESS:PORT
-	// Drain waits up to the given number of seconds for the open requests of a Watched instance to finish, and prints how many are left. Meanwhile,
+	// Drain waits up to the given number of seconds for the open requests of a HasWatcher instance to finish, and prints how many are left. Meanwhile,
 	// it makes clients close their keep-alive connections.
 	Drain = "drain"
 )

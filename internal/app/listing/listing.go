@@ -15,7 +15,7 @@ import (
 // Key is the instance tag that holds a Listing, as JSON. It is not part of the hashes that trigger a rollout, so changing it restarts nothing.
 const Key = app.TagPrefix + "listing"
 
-// LabelFile is a placeholder in Listing.Secret for the labels of Compose's label_file, which the provider doesn't read.
+// LabelFile is a placeholder in Listing.SecretLabels for the labels of Compose's label_file, which the provider doesn't read.
 const LabelFile = "label_file"
 
 // Listing describes a service as the Docker API would. Every client of the socket can read it. Its JSON names are part of app.Format.
@@ -29,7 +29,7 @@ type Listing struct {
 	Joins    string              `json:"joins,omitempty"`    // the App whose network namespace the service shares
 	// SecretLabels lists the names of the labels that contain a secret. These labels are left out of Labels.
 	SecretLabels []string `json:"secret,omitempty"`
-	// Hidden leaves the service out of all API responses, because a route could lose its authentication without one of the Secret labels.
+	// Hidden leaves the service out of all API responses, because a route could lose its authentication without one of the SecretLabels labels.
 	Hidden bool `json:"hidden,omitempty"`
 	// Closed lists the service with its labels, but with an address that no proxy can reach. It is set during an update in which a proxy could
 	// otherwise route requests to a new version according to outdated labels.

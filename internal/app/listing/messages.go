@@ -24,7 +24,7 @@ const (
 // WhyHidden returns a message that explains why a hidden service is not listed, what the risk is, and how to fix it.
 func (l Listing) WhyHidden(service string) string {
 	const risk = "A proxy then lacks its routes and middlewares, and may serve a path that needs a login through a route without one."
-	if slices.Contains(l.SecretLabels, LabelFile) { // Secret lists the names of the withheld labels, or this placeholder
+	if slices.Contains(l.SecretLabels, LabelFile) { // SecretLabels lists the names of the withheld labels, or this placeholder
 		return fmt.Sprintf("%s has label_file, which is not read, so Docker's socket can't list it. %s Move the file's lines to labels.", service, risk)
 	}
 	return fmt.Sprintf("%s has a secret in the label %s, so Docker's socket doesn't list it. %s %s", service, strings.Join(l.SecretLabels, ", "), risk,

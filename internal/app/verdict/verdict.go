@@ -39,7 +39,7 @@ type Wait struct {
 type Verdict struct {
 	Faults   []Finding // failures; the new version doesn't pass as long as there are any
 	Doubts   []Finding // suspicious changes that a working version could also show
-	Unjudged []Finding // failures that don't count, because a backend in Evidence.Down may have caused them
+	Unjudged []Finding // failures that don't count, because a backend in Evidence.DownBackends may have caused them
 
 	Deadline time.Time // when to give up on the new version
 	Timing   Timing    // the reason for Deadline

@@ -43,7 +43,7 @@ func TestWhatANewVersionIsHeldTo(t *testing.T) {
 	const isClosed = "fault: doesn't answer: the port is closed"
 
 	for name, c := range map[string]struct {
-		Evidence // Before is a success, unless it is set
+		Evidence // Baseline is a success, unless it is set
 		want     string
 	}{
 		"the same page":          {Evidence{Responses: answer(200)}, ""},

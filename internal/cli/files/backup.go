@@ -145,7 +145,7 @@ func (b Backup) restic(ctx context.Context, arguments []string, read func(io.Rea
 	output, input := io.Pipe()
 	var running sync.WaitGroup
 	running.Go(func() {
-		// backup.ProgramDigest is the provider's program in the agent. Its subcommand "restic" runs restic on the agent's repository.
+		// backup.Program is the provider's program in the agent. Its subcommand "restic" runs restic on the agent's repository.
 		post := incus.ExecPost{Command: append([]string{backup.Program, "restic"}, arguments...), Cwd: "/", Output: input}
 		ended, err := b.backups.agent.Points.Instances.Exec(ctx, b.backups.agent.Name, post)
 		if err == nil && ended.ExitCode != 0 {

@@ -25,7 +25,7 @@ resource "homelabops_docker_socket" "home" {
 // connectDocker gives a service the emulated socket if it mounts Docker's. It rejects the resource if the image is known to need more than read access.
 func (r *resource) connectDocker(s compose.InspectedService, o *compose.Override) {
 	switch incompatibility := compose.IncompatibilityOf(s.Image); {
-	case incompatibility.Activity != "" && (s.HasSocket || s.HasDockerHost): // Does says what the image needs beyond read access
+	case incompatibility.Activity != "" && (s.HasSocket || s.HasDockerHost): // Activity says what the image needs beyond read access
 		o.Skip = true
 		r.refusef("service %s %s, which Docker's socket can't do on Incus. Instead, %s.", s.Name, incompatibility.Activity, incompatibility.Instead)
 	case s.HasSocket:

@@ -31,7 +31,7 @@ type Item struct {
 	ProtectsData bool `json:"protects_data"`
 }
 
-// List returns the items of a project, in an order in which their Delete commands can be run.
+// List returns the items of a project, in an order in which their DeleteCommand commands can be run.
 func List(ctx context.Context, server *incus.Client, leases *lease.Leases) ([]Item, error) {
 	s, poolUsage, err := readServer(ctx, server, leases)
 	if err != nil {
@@ -76,7 +76,7 @@ func (s serverState) volumeItems() (all []Item) {
 	return all
 }
 
-// folderItems returns the workloads' folders in shared storage. They never get a Delete command, because another cluster may use the same storage.
+// folderItems returns the workloads' folders in shared storage. They never get a DeleteCommand command, because another cluster may use the same storage.
 // The folders are listed in each workload's version history, which the provider stores in an Incus profile.
 func (s serverState) folderItems() (all []Item) {
 	for _, p := range s.profiles {

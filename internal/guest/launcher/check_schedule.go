@@ -19,7 +19,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// Two processes run an image's health check command: the watcher, and the subcommand launcher.JoinCheck, which the provider calls for the health gate of a
+// Two processes run an image's health check command: the watcher, and the subcommand launcher.Check, which the provider calls for the health gate of a
 // rollout. This file makes them take turns, because the command was written for Docker, which never runs it concurrently or too early. See
 // launcher.CheckSchedule.
 
@@ -96,7 +96,7 @@ func programListens() bool {
 	return slices.ContainsFunc(listeners, func(s socket) bool { return s.localPort != erlangPort })
 }
 
-// checkForGate implements the subcommand launcher.JoinCheck. It passes the command's output through, and exits with the command's status if the check fails.
+// checkForGate implements the subcommand launcher.Check. It passes the command's output through, and exits with the command's status if the check fails.
 func checkForGate(scheduleJSON string, command []string) error {
 	var schedule launcher.CheckSchedule
 	if err := json.Unmarshal([]byte(scheduleJSON), &schedule); err != nil {

@@ -49,7 +49,7 @@ func forwardDNS(own, server netip.Addr, former []netip.Addr) error {
 // Some programs store the name server's address, and the bridge's address changes when the service's networks do.
 func writeResolvConf(s launcher.Settings, own netip.Addr) {
 	file, _ := os.ReadFile("/etc/resolv.conf")
-	resolvConf := withOnlyNameServer(s.BridgeAddress, string(file)) // Bridge is set only if a LAN interface may have added a second name server
+	resolvConf := withOnlyNameServer(s.BridgeAddress, string(file)) // BridgeAddress is set only if a LAN interface may have added a second name server
 	server := firstNameServer(resolvConf)
 	if !server.IsValid() || own.IsLoopback() { // DHCP hasn't finished, so Incus has yet to complete the file
 		return

@@ -34,7 +34,7 @@ func execCommand(s launcher.Settings, command []string) error {
 	}
 
 	if os.Getpid() == 1 && account.UID != 0 {
-		s.DroppedCaps &^= switchUserCapabilities // Dropped is the bit mask of the capabilities to drop
+		s.DroppedCaps &^= switchUserCapabilities // DroppedCaps is the bit mask of the capabilities to drop
 	}
 	if s.Dir != "" {
 		err = os.Chdir(s.Dir)

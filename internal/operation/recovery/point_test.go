@@ -43,6 +43,10 @@ func TestToWhichBackupAStackCanReturn(t *testing.T) {
 		j := jobFor(renderer.AppSpec{Name: "web", Image: "web:1", Volumes: []renderer.Volume{{Common: &c.volume}}}, c.replicas)
 		expect(t, c.what, "", j.checkReturn(&openedBackup{Manifest: c.manifest}), c.want)
 	}
+
+	j := jobFor(renderer.AppSpec{Name: "web", Volumes: []renderer.Volume{{Common: &renderer.CommonVolume{Owner: "shop", Key: "new"}}}}, 1)
+	j.Exclude = []string{"new"}
+	expect(t, "a volume that was excluded only later", "", j.checkReturn(&openedBackup{Manifest: backup.Manifest{Volumes: saved}}), "lacks volume shop-new")
 }
 
 func TestWhichVersionCanOpenABackup(t *testing.T) {

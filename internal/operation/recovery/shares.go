@@ -49,7 +49,7 @@ func (j *Job) sharedVolumeKeys() (keys []string) {
 	return keys
 }
 
-// sharedFolderOf returns the stack's folder in shared storage (app.Scope.Shared), given its instances. It also looks at their mounts, because the
+// sharedFolderOf returns the stack's folder in shared storage (app.Scope.SharedFolder), given its instances. It also looks at their mounts, because the
 // instances may not have a backup policy yet.
 func sharedFolderOf(instances []incus.Instance) (shared string) {
 	for _, raw := range instances {

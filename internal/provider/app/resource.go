@@ -63,7 +63,7 @@ func (r *Resource) Delete(ctx context.Context, req resource.DeleteRequest, resp 
 	r.Resource.Delete(ctx, req, resp)
 }
 
-// noteClaim updates the record of which App uses which nodes. Pass Claims.See if the App exists, or Claims.Leave if it is being deleted.
+// noteClaim updates the record of which App uses which nodes. Pass Claims.RecordInState if the App exists, or Claims.Leave if it is being deleted.
 func (r *Resource) noteClaim(ctx context.Context, state tfsdk.State, note func(of *connection.Claims, app string)) {
 	var name types.String
 	if r.Connection.Known() && !state.GetAttribute(ctx, path.Root("name"), &name).HasError() {

@@ -141,7 +141,7 @@ func (r *Reader) Elements(argument string, elements []attr.Value) []string {
 	return all
 }
 
-// IsObjectSet reports whether an object is known and not null. If it is unknown, Given marks the argument as unknown.
+// IsObjectSet reports whether an object is known and not null. If it is unknown, IsObjectSet marks the argument as unknown.
 func (r *Reader) IsObjectSet(argument string, object types.Object) bool {
 	if object.IsUnknown() {
 		r.MarkUnknown(argument)

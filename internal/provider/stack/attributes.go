@@ -20,7 +20,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// This file builds the Terraform values of the computed attributes services, endpoints and rollout_plan. Each service runs as one App, and Service.Seen is
+// This file builds the Terraform values of the computed attributes services, endpoints and rollout_plan. Each service runs as one App, and Service.Observed is
 // that App as it was read from the server.
 
 // Status values in addition to those in package replica.

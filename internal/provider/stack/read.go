@@ -23,7 +23,7 @@ import (
 )
 
 // This file reads a stack from the server. The result goes into the computed attributes, and into stack.PrivateState, the private state from which the next
-// plan is computed. Each service runs as one App, and Service.Seen is that App as it was read from the server.
+// plan is computed. Each service runs as one App, and Service.Observed is that App as it was read from the server.
 
 // Refresh implements workload.Workload. It returns the state as read from the server, or nil if the stack no longer exists. It does not read the
 // Compose files, so a refresh works without them.

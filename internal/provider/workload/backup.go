@@ -78,7 +78,7 @@ func (p Protection) BackupGoal(prior Protection) operation.Goal {
 	}}
 }
 
-// Removal is the counterpart of Request for a destroy. owner is the name of the workload, and rolloutArgument is its argument "rollout".
+// Removal is the counterpart of BackupGoal for a destroy. owner is the name of the workload, and rolloutArgument is its argument "rollout".
 func (p Protection) Removal(owner string, rolloutArgument types.Object) operation.Removal {
 	mayHaveTemporaryObjects := !p.Sandbox.IsNull() || !p.Backup.IsNull() || rehearses(rolloutArgument)
 	return operation.Removal{Owner: owner, HasTemporaries: mayHaveTemporaryObjects}

@@ -19,7 +19,7 @@ import (
 
 // This file implements follow_tag during a refresh and an apply; follow_plan.go has the plan. With follow_tag, a workload is updated when its image tag
 // points to a new build, which is identified by its digest. The refresh queries the registry, and saves the result as a follow.Record in private state for
-// the plan and the apply. In that record, Present is the build that the workload runs, and Rejected is the last build that was rolled back.
+// the plan and the apply. In that record, Running is the build that the workload runs, and Rejected is the last build that was rolled back.
 // A Draft is a parsed configuration, and its field tags holds the settings follow_tag_retry and min_age.
 
 // tagKey is the private state key for the storedTag.

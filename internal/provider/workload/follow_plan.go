@@ -18,7 +18,7 @@ import (
 )
 
 // This file decides which build of its image a workload gets. With follow_tag, the last refresh has recorded the build that the workload runs and the
-// build that its tag points to (Present and Latest). If they differ, the plan tries an update to the new build, and holds the update back if it must not run
+// build that its tag points to (Running and Latest). If they differ, the plan tries an update to the new build, and holds the update back if it must not run
 // unattended. A build is identified by its digest in the registry, and by its fingerprint in Incus.
 //
 // In a Planning, Draft is the parsed configuration, seen is the workload as the last refresh found it, and tag is the tagPlan. The method decide plans the

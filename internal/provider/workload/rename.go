@@ -98,8 +98,8 @@ func (r *Lifecycle) Plan(ctx context.Context, req resource.ModifyPlanRequest, re
 	}
 }
 
-// planRenaming checks whether a workload that is created under a new name can take over the data of its old name. If so, it sets Succession.Renames in the
-// private state for the destroy and the creation.
+// planRenaming checks whether a workload that is created under a new name can take over the data of its old name. If so, it sets Succession.TakesOverData in
+// the private state for the destroy and the creation.
 func (r *Lifecycle) planRenaming(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse, plan planFunc) {
 	succession := SuccessionIn(ctx, resp.Private)
 	renaming := r.newRenaming(cmp.Or(succession.FormerName, stringAttribute(req.Config.Raw, renamedFrom)), req.Config.Raw)

@@ -19,8 +19,8 @@ import (
 )
 
 // This file implements Compose's network_mode and macvlan networks (see launcher.Network). A service can share the network namespace of another service
-// (Network.Joins), offer its own namespace to others (Network.Lends), or have a second interface on the server's LAN (Network.LAN).
-// Network.Special reports whether the launcher has to set up any such network for a service.
+// (Network.JoinedInstance), offer its own namespace to others (Network.Lends), or have a second interface on the server's LAN (Network.LAN).
+// Network.NeedsSetup reports whether the launcher has to set up any such network for a service.
 
 // networkModeProblems returns the reasons why a container can't have the network mode that its spec asks for.
 func networkModeProblems(target site.Site, spec renderer.Spec) (all []inventory.Problem) {

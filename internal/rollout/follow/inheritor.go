@@ -28,8 +28,8 @@ type Inheritor struct {
 	VersionArg    string     // the `version` argument
 	Plan          plan.Plan  // only the fields Versions and Class are used
 
-	// Read sets the remaining fields. Before is the registry's description of Last, and Next is the build that the configured image name points to now.
-	// A build that could not be read has no Content.
+	// Read sets the remaining fields. LastInRegistry is the registry's description of Last, and Next is the build that the configured image name points to now.
+	// A build that could not be read has no ContentHash.
 	LastInRegistry, Next Build
 	IsLastGone           bool // the registry no longer has Last
 }
@@ -68,7 +68,7 @@ type Choice struct {
 	Refusal    string // why the Inheritor must not start
 }
 
-// AwaitsRunningBuild is the value of Choice.Held if the update is allowed, and is only postponed until the last build runs again.
+// AwaitsRunningBuild is the value of Choice.HoldReason if the update is allowed, and is only postponed until the last build runs again.
 const AwaitsRunningBuild = "an update needs a running build to roll back to. Apply again to update"
 
 // Choose decides which build starts on the data, by the same rules as for an update. There is no old instance to roll back to, so it keeps the last

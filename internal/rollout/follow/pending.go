@@ -54,7 +54,7 @@ func (r *Record) Track(ctx context.Context, s Source, p Policy, now time.Time, r
 	}
 }
 
-// addPending makes Latest the last entry of Pending, and updates Checked. If the tag has returned to an earlier pending build, the builds after that one
+// addPending makes Latest the last entry of Pending, and updates CheckedAt. If the tag has returned to an earlier pending build, the builds after that one
 // count as withdrawn and are dropped. installed is when the running instance was created.
 func (r *Record) addPending(now, installed time.Time, minAge time.Duration) {
 	if !r.Moved() {
@@ -73,7 +73,7 @@ func (r *Record) addPending(now, installed time.Time, minAge time.Duration) {
 	}
 	r.Pending = append(r.Pending, found)
 
-	// Plans use Checked as the current time. Without min_age they don't need it, so it gets a value that doesn't change with every refresh.
+	// Plans use CheckedAt as the current time. Without min_age they don't need it, so it gets a value that doesn't change with every refresh.
 	r.CheckedAt = found.FirstSeen
 	if minAge > 0 {
 		r.CheckedAt = now

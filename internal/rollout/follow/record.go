@@ -23,7 +23,7 @@ type Record struct {
 	HasDataDevice bool `json:"data_device,omitempty"`
 	// CheckFailed is set if the tag may have moved, but the last refresh could not read it.
 	CheckFailed bool `json:"unchecked,omitempty"`
-	// Pending lists the builds that the tag has pointed to after Present, oldest first.
+	// Pending lists the builds that the tag has pointed to after Running, oldest first.
 	Pending []PendingBuild `json:"pending,omitempty"`
 	// CheckedAt is when the tag was read. Plans use it as the current time, so that repeated plans give the same result.
 	CheckedAt time.Time `json:"checked,omitzero"`
@@ -35,7 +35,7 @@ type Rejection struct {
 	Retry string `json:"retry,omitempty"` // the value of follow_tag_retry at the time of the rollback
 }
 
-// Refresh queries the registry and updates Latest and Present. runningDigest and the Incus fingerprint identify the image that the workload runs; the
+// Refresh queries the registry and updates Latest and Running. runningDigest and the Incus fingerprint identify the image that the workload runs; the
 // digest may be empty. After an error, the Record is still valid, and Latest is zero.
 func (r *Record) Refresh(ctx context.Context, s Source, runningDigest, fingerprint string) error {
 	latestDigest, err := s.engine.Registry.Digest(ctx, s.Name)

@@ -75,7 +75,7 @@ func (g Gate) Pass(ctx context.Context, target *health.Monitored, limits Limits)
 }
 
 // awaitLooseUpstreams waits until the loose upstreams are ready, and returns the gate's deadline from then on. If deadlines are extended while instances
-// make progress (Checker.Work is set), an upstream may need longer than this gate's deadline. The wait is then longer too, and the gate gets its full
+// make progress (Checker.MeasureWork is set), an upstream may need longer than this gate's deadline. The wait is then longer too, and the gate gets its full
 // time again afterwards.
 func (g Gate) awaitLooseUpstreams(ctx context.Context, limits Limits) time.Time {
 	if g.Checker.MeasureWork == nil {

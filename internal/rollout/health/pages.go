@@ -141,7 +141,7 @@ func (c *Checker) AwaitPages(ctx context.Context, s *Monitored) error {
 // maxPageExcerpt is the maximum number of bytes that an error message quotes from a failing page.
 const maxPageExcerpt = 800
 
-// withPageExcerpt appends the error text that a failing page displays (its Complaint) to err, with secrets masked.
+// withPageExcerpt appends the error text that a failing page displays (its ErrorText) to err, with secrets masked.
 func withPageExcerpt(ctx context.Context, instance string, err error) error {
 	var broken PageError
 	if !errors.As(err, &broken) || broken.ErrorText == "" {

@@ -24,7 +24,7 @@ type pageWait struct {
 	pageProbe *page.BackgroundProbe // the running page probe, or nil
 }
 
-// errProbeQueued means that the probe could not start because another instance holds PageSettings.Turn.
+// errProbeQueued means that the probe could not start because another instance holds PageSettings.Semaphore.
 var errProbeQueued = errors.New("its page is asked when another one has answered")
 
 // check performs one polling step, and adjusts the gate to its result. The gate starts with a MinHealthy of zero, so it passes immediately if the first

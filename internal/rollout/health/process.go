@@ -16,8 +16,8 @@ import (
 // This file tracks the main process of an instance across health checks. It detects failures that a single check can miss: a restart between two checks,
 // a program that has not been started yet, and a virtual machine that has not booted.
 //
-// Incus sets an instance's LastUsedAt at every start, so a change of that time reveals a restart. Monitored.Run is the ID of this apply if it has created
-// the instance, and is empty for an older instance.
+// Incus sets an instance's LastUsedAt at every start, so a change of that time reveals a restart. Monitored.CreatedByRun is the ID of this apply if it has
+// created the instance, and is empty for an older instance.
 
 // Instances is the part of Incus's API that this file uses. GetInstance omits the runtime state, which makes it four times faster on Incus 6.0.4.
 type Instances interface {

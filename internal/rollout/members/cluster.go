@@ -2,7 +2,7 @@
 // joins, leaves or hands over leadership. The App type implements these operations for its software; see renderer.Clustered.
 //
 // A replica is identified by its key, and has several instances while it is being replaced. Two properties of a plan recur in this package:
-// Plan.Forming means that the new instances must form a new cluster instead of joining one. Plan.Reforms is the special case in which they do so from a
+// Plan.Forming means that the new instances must form a new cluster instead of joining one. Plan.ReplacesCluster is the special case in which they do so from a
 // restore point, and replace a whole existing cluster.
 package members
 

@@ -253,7 +253,7 @@ func (p *Publisher) ProbePorts(ctx context.Context) error {
 	})
 }
 
-// ProbePortsIn is like Try, for an App without a running container. future describes the instance that will get the ports, and helper names a temporary
+// ProbePortsIn is like ProbePorts, for an App without a running container. future describes the instance that will get the ports, and helper names a temporary
 // container on the same node, which gets the probe devices. ProbePortsIn skips ports that other instances have, because the same apply may free them. It
 // takes no lock, so it must not run concurrently with another method.
 func (p *Publisher) ProbePortsIn(ctx context.Context, helper string, planned Backend, project inventory.Project) error {

@@ -31,7 +31,7 @@ type Path struct {
 type FileSystem struct {
 	mount.Point
 	CanIDMap bool   // the file system supports ID-mapped mounts
-	Denied   string // set only if Maps is false: launcher.Unreadable, launcher.Unwritable, or empty for full access
+	Denied   string // set only if CanIDMap is false: launcher.Unreadable, launcher.Unwritable, or empty for full access
 }
 
 // IsEmpty reports whether a host path is a folder that contains no files, including in its subfolders.

@@ -88,7 +88,7 @@ func (s listeners) edit(
 	ctx context.Context, at inventory.ListenerID, action string, change func(ours []inventory.Rule) []inventory.Rule,
 ) (sent bool, err error) {
 	newRules := func(have inventory.Listener) (want []inventory.Rule, differs bool) {
-		want = change(have.RulesOf(s.owner)) // Of returns a copy of the App's rules
+		want = change(have.RulesOf(s.owner)) // RulesOf returns a copy of the App's rules
 		if at := slices.IndexFunc(want, func(r inventory.Rule) bool { return r.Port == "" }); at >= 0 {
 			want[at].Port = have.FreePort(want)
 		}

@@ -54,7 +54,7 @@ type address interface {
 // this App as an upstream and are configured with the IP addresses of its instances.
 //
 // To "announce" is to send the current IP addresses to the dependent Apps. By default, they get those of the instances whose tags mark them as
-// active (promoted). Add, Withdraw, Keep and Hide override that for single instances. Each apply has its own Router, and must close it.
+// active (promoted). Add, Withdraw, KeepAnnounced and Hide override that for single instances. Each apply has its own Router, and must close it.
 type Router struct {
 	route        Route
 	incus        Incus
@@ -147,7 +147,7 @@ func (r *Router) KeepAnnounced(i *inventory.Instance) { r.dependents.Include(i) 
 // Hide keeps dependent Apps from using an active instance that is not healthy yet.
 func (r *Router) Hide(i *inventory.Instance) { r.dependents.Exclude(i) }
 
-// ResetOverrides undoes Add, Withdraw, Keep and Hide: from the next announcement on, dependent Apps use the instances only if they are active.
+// ResetOverrides undoes Add, Withdraw, KeepAnnounced and Hide: from the next announcement on, dependent Apps use the instances only if they are active.
 func (r *Router) ResetOverrides(instances ...string) { r.dependents.ByTags(instances...) }
 
 // Repair points the endpoint at running instances of the App if its targets are gone or stopped. a is the App's current state.
@@ -204,7 +204,7 @@ func (r *Router) RefreshUpstreams(ctx context.Context, i *inventory.Instance) er
 	return nil
 }
 
-// TryRefreshUpstreams is like Refresh, but reports a failure as a warning. Use it if the instance must return to service regardless.
+// TryRefreshUpstreams is like RefreshUpstreams, but reports a failure as a warning. Use it if the instance must return to service regardless.
 func (r *Router) TryRefreshUpstreams(ctx context.Context, i *inventory.Instance) {
 	if err := r.RefreshUpstreams(ctx, i); err != nil {
 		r.warn(NotAnnounced, "instance %s started with its previous upstream addresses: could not %s. Apply again to retry.", i.Name, err)

@@ -58,7 +58,7 @@ func lastMinute(samples []sample) []sample {
 // evaluate derives the signs of work from the result of lastMinute. baselines holds the rates from before the update, keyed by Instance.Replica.
 //
 // In the result, IsQuiet means that all instances could be read for a full minute (verdict.IdleLimit) and none was busy. HasExternalDB means that they may
-// be waiting for a service outside the stack. Advanced is the time of the last sample if an instance writes much more than before, and otherwise zero.
+// be waiting for a service outside the stack. LastProgress is the time of the last sample if an instance writes much more than before, and otherwise zero.
 func evaluate(samples []sample, baselines map[string]rates) verdict.Work {
 	last := samples[len(samples)-1]
 	span := last.at.Sub(samples[0].at)

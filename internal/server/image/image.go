@@ -280,7 +280,7 @@ func (s *lookup) validate(ctx context.Context) *Error {
 }
 
 // checkReuse detects that the server has reused an earlier download with the same layers in place of the requested image, so that its
-// copy may have the wrong command and variables. If the correct configuration is known, checkReuse sets Image.Reused. Otherwise it can only record
+// copy may have the wrong command and variables. If the correct configuration is known, checkReuse sets Image.MayBeOtherBuild. Otherwise it can only record
 // a warning.
 func (s *lookup) checkReuse(found *incus.Image) {
 	downloadedAs := found.Properties["id"] // the name under which the server first downloaded the image

@@ -73,7 +73,7 @@ type Instance struct {
 	Restarted *Restarts
 	// HeedsFence is launcher.Settings.HeedsFence.
 	HeedsFence bool
-	// Watched is launcher.Settings.Watched. Such an instance has a container image, and may have hooks.
+	// Watched is launcher.Settings.HasWatcher. Such an instance has a container image, and may have hooks.
 	Watched bool
 	// Avoids has the nodes that were drained when the instance was created, and perhaps app.AnyNode.
 	Avoids []string

@@ -17,7 +17,7 @@ type Addressing struct {
 	Slots map[string]Slot `json:"slots,omitempty"`
 	// PooledNames maps each DNS name that resolves to all replicas of an App to the name of that App.
 	PooledNames map[string]string `json:"pools,omitempty"`
-	// Link is nil unless the bridge has Pools or spans several nodes.
+	// Link is nil unless the bridge has PooledNames or spans several nodes.
 	Link *Link `json:"link,omitempty"`
 	// ReservedNames lists names that future replicas may get. dnsmasq forwards them to the link in advance, so that scaling doesn't restart dnsmasq.
 	ReservedNames []string `json:"reserved,omitempty"`

@@ -48,7 +48,7 @@ type Access struct {
 type Member struct {
 	App    string
 	Bridge Bridge
-	// Names maps each DNS name of the service to an instance name. With Access.Pooled, each name maps to itself.
+	// Names maps each DNS name of the service to an instance name. With Access.HasPooledNames, each name maps to itself.
 	Names map[string]string
 	// Replicas maps the name of each replica that needs a fixed address to the current address of its instance, or to the zero value.
 	Replicas      map[string]netip.Addr

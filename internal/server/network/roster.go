@@ -60,7 +60,7 @@ func (r roster) bridges() (all []bridgeState) {
 	return all
 }
 
-// assignHubs sets the Shared field of every entry, which determines the bridge's hub. before is the previous roster.
+// assignHubs sets the HubNetworks field of every entry, which determines the bridge's hub. before is the previous roster.
 func (r roster) assignHubs(before roster) {
 	isShared := r.sharedNetworks(before)
 	for name, e := range r {

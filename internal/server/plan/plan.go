@@ -30,7 +30,7 @@ type Plan struct {
 	Order        Order
 	// Forming reports whether the new instances must form the App's cluster, because no instance is in service, or because of Former.
 	Forming bool
-	// Former has the instances of the cluster that a return to a restore point replaces; see Reforms.
+	// Former has the instances of the cluster that a return to a restore point replaces; see ReplacesCluster.
 	Former []*inventory.Instance
 	// StableNames reports whether instances keep their names through updates.
 	StableNames bool

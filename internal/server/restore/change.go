@@ -134,7 +134,7 @@ func (c PlannedApp) upstreamVolumes(upstream inventory.App) []renderer.Volume {
 
 // Rollout describes the restore points of a joint rollout, which stops all its Apps together to take a single restore point.
 type Rollout struct {
-	Point            Point           // the restore point to take; the caller adds the new images with Point.Leaves
+	Point            Point           // the restore point to take; the caller adds the new images with Point.SetNextImage
 	Upstreams        []inventory.App // the owned upstreams, which aren't updated but must stop for the restore point
 	Target           *Point          // the restore point to return to; nil for none
 	VolumesToRestore []Volume        // the volumes that are restored from Target

@@ -66,7 +66,7 @@ func (s *Store) Check(ctx context.Context, c PlannedApp) ([]inventory.Problem, e
 // strategyProblems returns an error if the App's own rollout can't take or restore a restore point, for example because its instances can't all be
 // stopped at once.
 //
-// In the plan, Class.Rolls means that the instances form a cluster, Forming that this cluster has yet to be formed, and Joint that several Apps stop
+// In the plan, Class.AllowsRolling means that the instances form a cluster, Forming that this cluster has yet to be formed, and Joint that several Apps stop
 // together for one restore point.
 func (c PlannedApp) strategyProblems() []inventory.Problem {
 	// The plan skips a replica only if its node is offline.

@@ -12,7 +12,7 @@ import (
 
 // This file rolls back root disks. A cache App without a volume saves its data to its root disk, so that disk gets a snapshot for as long as the
 // rollout can be rolled back, that is, while its journal exists. This is best effort: if the server rejects the snapshot or its restore, the rollout
-// continues, and the instance is left out of Outcome.Reset.
+// continues, and the instance is left out of Outcome.ResetDisks.
 
 // diskSnapshot returns the name of the root disk snapshots of the journal's rollout.
 func (j Journal) diskSnapshot() string {

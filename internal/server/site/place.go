@@ -22,7 +22,7 @@ func (s Site) AllowedNodes(group string) []fleet.Node {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n fleet.Node) bool { return s.Rules.CheckNode(n.Name, n.Groups) != nil })
 }
 
-// isUsable reports whether a node is online and is among the Candidates of the group.
+// isUsable reports whether a node is online and is among the AllowedNodes of the group.
 func (s Site) isUsable(group, node string) bool {
 	return slices.ContainsFunc(s.AllowedNodes(group), func(n fleet.Node) bool { return n.Name == node && n.Online() })
 }

@@ -129,7 +129,7 @@ func readProfiles(ctx context.Context, server Incus, names []string) (found []in
 	return found, missing, nil
 }
 
-// MissingNetwork is the error in Site.Missing for a network that does not exist. Its value is the network's name.
+// MissingNetwork is the error in Site.MissingErrors for a network that does not exist. Its value is the network's name.
 type MissingNetwork string
 
 func (name MissingNetwork) Error() string {

@@ -87,7 +87,7 @@ func (s *Store) cleanUpPartial(ctx context.Context, p Partial) error {
 	return err
 }
 
-// description returns the volume's description in Incus, by which Begun recognizes its Source.
+// description returns the volume's description in Incus, by which CanResume recognizes its Source.
 func (p Partial) description() string {
 	if p.Source == "" {
 		return "volume " + p.FinalName

@@ -81,7 +81,7 @@ func (b Backends) DefaultRole() page.Proxy {
 }
 
 // RoleFor classifies the service as a proxy for one particular service of another stack. names are that backend's host names on the networks that the two
-// share, and ports are its published ports. In doubt, For chooses the weaker role, because the page check tolerates more errors from a proxy.
+// share, and ports are its published ports. In doubt, RoleFor chooses the weaker role, because the page check tolerates more errors from a proxy.
 func (b Backends) RoleFor(names []string, ports []app.Published) page.Proxy {
 	hasName := slices.ContainsFunc(names, func(name string) bool { return b.hosts[strings.ToLower(name)] })
 	hasPort := slices.ContainsFunc(ports, func(p app.Published) bool { return b.ports[strconv.Itoa(p.Listen)] })

@@ -54,7 +54,7 @@ type Input struct {
 	Secrets      []string // variables whose value is replaced with a renderer.SecretPlaceholder
 	Overrides    map[string]Override
 	ShareSafe    map[string]string // by volume key: the user's reason why several instances may write to the volume
-	// CopiedFolders lists the adopted folders that have already been copied into volumes. Such a folder remains a volume for as long as Adopted covers it,
+	// CopiedFolders lists the adopted folders that have already been copied into volumes. Such a folder remains a volume for as long as AdoptFolders covers it,
 	// regardless of how the services mount it.
 	CopiedFolders []string
 	// ImportedKeys lists the keys (see KeyOf) of the volumes whose data is imported from elsewhere. Their local folders are not read.
@@ -182,7 +182,7 @@ type Service struct {
 	// FormerLabels is Labels as release 27526c9d computed it, without the exception for routing.
 	FormerLabels map[string]*string
 	Exposed      int // lowest container port in expose and ports, or 0 if there is none
-	// Undecided is set if the service may change because of a variable that is unknown at plan time; see Input.Unknown.
+	// Undecided is set if the service may change because of a variable that is unknown at plan time; see Input.UnknownNames.
 	Undecided bool
 
 	stackName       string

@@ -12,7 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// This file handles variables whose values are "known after apply" (Input.Unknown), so that a project can still be planned.
+// This file handles variables whose values are "known after apply" (Input.UnknownNames), so that a project can still be planned.
 //
 // An unknown variable gets a marker string as its value. The marker can stay in keys that accept any text, such as environment, where it shows which
 // services are affected. Other keys, such as image and ports, need a valid value. For those, the value is guessed: it is the variable's previous

@@ -38,14 +38,14 @@ import (
 type Import struct {
 	Volume renderer.Volume
 	From   string // the source: a local tar file, or a folder on the server
-	// Subfolder is the target folder within the volume; empty means the whole volume. An import with Inside runs after any import of the whole volume.
+	// Subfolder is the target folder within the volume; empty means the whole volume. An import with Subfolder runs after any import of the whole volume.
 	Subfolder string
 	// NeededFolders lists the folders of the volume that must contain files after the import.
 	NeededFolders []Folder
-	// AdoptRoot is the entry of adopt_folders that From belongs to, if any. As long as Top contains a file, which shows that its disk is mounted, From may be
-	// empty or missing. That is normal for the folder of a new service.
+	// AdoptRoot is the entry of adopt_folders that From belongs to, if any. As long as AdoptRoot contains a file, which shows that its disk is mounted, From
+	// may be empty or missing. That is normal for the folder of a new service.
 	AdoptRoot string
-	// WaitsForStop is set if the copy must wait until the services have stopped. Exists is set in addition if a failed update already created the volume.
+	// WaitsForStop is set if the copy must wait until the services have stopped. VolumeExists is set in addition if a failed update already created the volume.
 	WaitsForStop, VolumeExists bool
 }
 
@@ -55,7 +55,7 @@ var archiveName = regexp.MustCompile(`(?i)\.(tar|tar\.gz|tgz)$`)
 func IsArchive(from string) bool { return archiveName.MatchString(from) }
 
 // ImportAll creates and fills the volumes of the imports. If one import fails, it keeps none of the volumes, because data that was copied at different
-// times would be inconsistent. For a Stopped import, it only checks the source and creates an empty volume.
+// times would be inconsistent. For a WaitsForStop import, it only checks the source and creates an empty volume.
 func (s Stack) ImportAll(ctx context.Context, e *rollout.Engine) (warnings app.Warnings, err error) {
 	if len(s.Imports) == 0 {
 		return nil, nil
@@ -228,7 +228,7 @@ func (i Import) clearTarget(ctx context.Context, tools *toolbox.Toolbox) error {
 	return nil
 }
 
-// checkNeeds returns the Refusal of the first folder in Needs that is empty after the import.
+// checkNeeds returns the Refusal of the first folder in NeededFolders that is empty after the import.
 func (i Import) checkNeeds(ctx context.Context, tools *toolbox.Toolbox) error {
 	for _, folder := range i.NeededFolders {
 		answer, err := tools.Run(ctx, launcher.Empty, path.Join(toolbox.VolumePath, folder.Path), incus.ExecPost{})

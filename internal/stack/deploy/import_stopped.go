@@ -18,7 +18,7 @@ import (
 // instances need it to exist, and ImportStopped fills it during the downtime. The volume keeps the tag app.KeyImporting until the update succeeds, so that
 // the next attempt fills it again after a failure.
 
-// ImportStopped fills the volumes of the Stopped imports. It must be called after all services have stopped and before the restore point is taken.
+// ImportStopped fills the volumes of the WaitsForStop imports. It must be called after all services have stopped and before the restore point is taken.
 func (s Stack) ImportStopped(ctx context.Context, e *rollout.Engine) (warnings app.Warnings, err error) {
 	if !slices.ContainsFunc(s.Imports, func(imp Import) bool { return imp.WaitsForStop }) {
 		return nil, nil

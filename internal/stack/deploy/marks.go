@@ -22,7 +22,7 @@ import (
 type SharedVolume struct {
 	Folder        string
 	DockerName    string         // the volume's name in Docker
-	FolderByName  string         // a different folder that Named would map to by default; empty if there is none
+	FolderByName  string         // a different folder that DockerName would map to by default; empty if there is none
 	FormerFolders []string       // the volume's earlier folders
 	Start         dataloss.Start // what the stack expects to find in Folder
 

@@ -37,7 +37,7 @@ type Stack struct {
 
 	OnCluster       bool
 	FencedNodes     []string // the nodes on which the stack's instances get a fence
-	IsFormerPartial bool     // Former is incomplete, because it lacks the services on an abandoned or lost node
+	IsFormerPartial bool     // FormerLayout is incomplete, because it lacks the services on an abandoned or lost node
 }
 
 // Volumes returns the volumes of a stack, keyed by name. pools are the storage pools to search if the client can't list all pools.
@@ -85,7 +85,7 @@ func (s Stack) Connect(ctx context.Context, e *rollout.Engine, stackLinks *Links
 }
 
 // AfterMove returns the stack for the main rollout, after a separate rolling update has moved the services that only change nodes. In the result, those
-// services use the given strategy, and Former already contains their new layout.
+// services use the given strategy, and FormerLayout already contains their new layout.
 func (s Stack) AfterMove(strategy plan.StackStrategy) Stack {
 	s.Services = slices.Clone(s.Services)
 	for n, want := range s.Services {
@@ -170,7 +170,7 @@ func (s Stack) layoutAfter(results []rollout.Result, applyErr error) network.Lay
 	isNew := len(s.FormerLayout) == 0
 
 	switch {
-	case s.IsFormerPartial: // Former is incomplete, so the network can't return to it
+	case s.IsFormerPartial: // FormerLayout is incomplete, so the network can't return to it
 		return s.Layout
 	case isNew && !hasInstances:
 		return nil

@@ -43,6 +43,7 @@ func TestWhoReachesWhichClosedPort(t *testing.T) {
 		"172.16.0.2,tcp/0.0.0.0:80/8080":      "fib daddr type local tcp dport 80 172.16.0.2:8080",
 		"172.16.0.2,udp/192.168.1.2:53/53":    "ip daddr 192.168.1.2 udp dport 53 172.16.0.2:53",
 		"172.16.0.2,udp/0.0.0.0:53/53":        "fib daddr type local fib daddr . iif type != local udp dport 53 172.16.0.2:53",
+		"172.16.0.2,udp/0.0.0.0:67/67":        "fib daddr type local fib daddr . iif type != local udp dport 67 172.16.0.2:67",
 		"172.16.0.2,tcp/[::]:80/80":           "invalid",
 		"172.16.0.2,tcp/0.0.0.0:80/80;accept": "invalid",
 		"172.16.0.2,accept/0.0.0.0:80/80":     "invalid",
