@@ -22,7 +22,7 @@ import (
 
 // applyPhases lists the phases of an apply in order. Each phase does nothing if the goal doesn't need it.
 var applyPhases = []phase{
-	// Before the rollout, while the old version still serves.
+	// Before the rollout, while the old version still serves. A move takes a stack's volumes to another node of the cluster.
 	{run: restoreRules},                               // firewall rules that were flushed on the server
 	{run: abandonInstances, scope: clusterStacks},     // keeps the instances on offline and evacuated nodes from serving again
 	{run: retireAbandoned, scope: clusterStacks},      // deletes abandoned instances once their node is back
@@ -83,7 +83,7 @@ type workloadScope int
 const (
 	allWorkloads workloadScope = iota
 	stacks
-	clusterStacks // the stacks on an Incus cluster
+	clusterStacks // the stacks on an Incus cluster, as opposed to a standalone server
 )
 
 // Goal describes the work of an apply.
@@ -194,7 +194,7 @@ func Apply(ctx context.Context, e *rollout.Engine, goal Goal) Report {
 	}
 	defer release()
 
-	if goal.mayDuplicateVolumeNames() {
+	if goal.mayDuplicateVolumeNames() { // a volume whose name is ambiguous has to be written through a temporary container that mounts it
 		e = move.WithVolumeHelper(e, goal.requests())
 	}
 	o := &operation{Goal: goal, engine: e, recoveryJob: goal.newRecoveryJob(e)}
@@ -222,11 +222,13 @@ func (o *operation) runPhases(ctx context.Context, phases []phase) error {
 	return o.Err
 }
 
+// restoreRules restores the workload's firewall rules if the server has lost them. A failure is only a warning.
 func restoreRules(ctx context.Context, o *operation) error {
 	o.Warnings.Add(o.engine.RestoreRules(ctx, o.owner())...)
 	return nil
 }
 
+// restoreIsolation is like restoreRules, but restores only the rules that isolate the stack's bridges.
 func restoreIsolation(ctx context.Context, o *operation) error {
 	o.Warnings.Add(o.engine.RestoreIsolation(ctx, o.owner())...)
 	return nil
@@ -235,8 +237,8 @@ func restoreIsolation(ctx context.Context, o *operation) error {
 // lock takes the single lock of a stack, or the locks of an App. It returns the engine and the context to use under the locks, and a function that
 // releases them.
 //
-// An App takes the owner's lock only if it may have temporary objects. A stack and an App can have the same name and thus the same owner lock, and the
-// App should not wait for that stack needlessly.
+// An App always takes the locks of its group. The owner's lock covers temporary objects, and an App takes it only if it may have any. A stack and an App
+// can have the same name and thus the same owner lock, and the App should not wait for that stack needlessly.
 func (goal Goal) lock(ctx context.Context, e *rollout.Engine) (*rollout.Engine, context.Context, func(), error) {
 	apps := goal.requests()
 	if goal.Stack != nil {

@@ -49,6 +49,7 @@ func (removal Removal) lockOwner(ctx context.Context, e *rollout.Engine) (*rollo
 // Destroy fails, it can be called again. Errors contain a *rollout.Failure.
 func Destroy(ctx context.Context, e *rollout.Engine, removal Removal) (warnings app.Warnings, err error) {
 	e = new(*e) // a copy, so that the caller's engine is not changed
+	// HasHeir means that the successor takes over the volumes.
 	e.HasHeir = removal.Successor != nil && removal.Successor.GetsData
 
 	if !removal.isStack() && !removal.HasTemporaries { // the lock that Engine.Destroy takes for each App is enough
@@ -93,7 +94,7 @@ func Destroy(ctx context.Context, e *rollout.Engine, removal Removal) (warnings 
 }
 
 // destroyApps deletes the instances of the Apps. First it saves what a later creation on the same data needs: the images, the volume names and the
-// record of which image builds have run on the data.
+// record of which image builds have run on the data. The volume names are saved only for a stack whose successor takes over the volumes.
 func destroyApps(ctx context.Context, e *rollout.Engine, removal Removal) (warnings app.Warnings, err error) {
 	w := removal.readWorkload(ctx, e)
 	warnings, err = keepImages(ctx, e, w, removal.Successor)

@@ -92,8 +92,8 @@ func (e *Engine) logAdvice(instance string) string {
 // notHealthyTitle is the title of the warning about a failing health check.
 const notHealthyTitle = "Not healthy"
 
-// WarnIfUnhealthy runs an App's health check, and returns a warning if it fails three times in a row. It skips clusters, because each refresh already
-// checks their members; see MarkFaults.
+// WarnIfUnhealthy runs an App's health check, and returns a warning if it fails three times in a row. It skips an App whose replicas form a cluster,
+// such as PostgreSQL, because each refresh already checks its members; see MarkFaults.
 func (e *Engine) WarnIfUnhealthy(ctx context.Context, kind renderer.Renderer, want plan.DesiredState) app.Warnings {
 	const tries = 3
 	if class, _ := plan.ClassOf(kind, want.App); class.AllowsRolling() { // a cluster

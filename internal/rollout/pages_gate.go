@@ -20,8 +20,8 @@ import (
 // during its settle time. This file also checks the other services of its stack, such as a web server in front of it, whose pages the new version
 // may have broken. It also explains a failed page check to the user.
 //
-// Of a replica, rep.next is the instance that serves after the update. Its BaselinePages are the responses from before the update, and its PageResults the
-// results of the page check so far.
+// Of a replica, rep.next is the instance that serves after the update. Its BaselinePages are the responses from before the update, and its
+// PageResults the results of the page check so far.
 
 // newPageProbeSettings returns the settings with which a health.Checker requests the App's pages.
 func (e *Engine) newPageProbeSettings(want plan.Request, seen inventory.App) health.PageSettings {
@@ -92,7 +92,7 @@ func (r *run) awaitPagesOrRestart(ctx context.Context, rep *replica) error {
 // awaitRolledPages checks all pages once more at the end of a rolling update of several Apps. A service that was updated early may depend on a
 // service that was updated later.
 func awaitRolledPages(r *run, ctx context.Context) error {
-	if len(r.group.runs) == 1 {
+	if isSingleApp := len(r.group.runs) == 1; isSingleApp {
 		return nil
 	}
 
@@ -150,7 +150,7 @@ func (r *run) adviceOnPage(broken health.PageError) string {
 
 // adviceOnDeadline suggests a healthy_deadline that is longer than the time which the failed update was given.
 func (r *run) adviceOnDeadline() string {
-	// A gate extends its default deadline up to WritingLimit while the instances are busy, so suggest at least that.
+	// The health gate extends its default deadline up to WritingLimit while the instances are busy, so suggest at least that.
 	longer := max(verdict.WritingLimit, 2*r.want.Rollout.HealthyDeadline)
 	// closedAt is when the App's ports were closed. If the update has already had that much time since, suggest much more.
 	if !r.closedAt.IsZero() && r.Clock.Now().Sub(r.closedAt) >= longer {

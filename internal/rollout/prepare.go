@@ -19,8 +19,8 @@ import (
 func (r *run) prepare(ctx context.Context) error {
 	r.logStart(ctx)
 
-	// ConvertFormat0 what an earlier release of the provider has stored. The restore points come first, because only the instances' old tags show that a
-	// conversion is needed.
+	// Convert what an earlier release of the provider has stored (format 0). The restore points come first, because only the instances' old tags show
+	// that a conversion is needed, and Migrate replaces those tags.
 	err := r.pointStore().ConvertFormat0(ctx, r.seen)
 	if err == nil {
 		err = r.instances.Migrate(ctx, r.seen)
@@ -28,6 +28,7 @@ func (r *run) prepare(ctx context.Context) error {
 	if err != nil {
 		return r.partwayFailure("convert what an earlier provider has stored", "", err)
 	}
+	// An interrupted apply may have recorded the success of its rollout (the commit) on only some of the instances.
 	if err := r.finishEarlierCommit(ctx, r.seen); err != nil {
 		return r.partwayFailure("finish an earlier apply", "", err)
 	}
@@ -49,7 +50,7 @@ func (r *run) prepare(ctx context.Context) error {
 	if err != nil {
 		return r.unchangedFailure(inventory.ErrRefused, "choose nodes for its replicas", err)
 	}
-	r.want.Spots, err = allocateAddresses(ctx, r, nodes)
+	r.want.Spots, err = allocateAddresses(ctx, r, nodes) // Spots holds the placement of each replica, including its address
 	if err != nil {
 		return r.unchangedFailure(nil, "get addresses for its replicas", err)
 	}
@@ -77,7 +78,8 @@ func (r *run) prepare(ctx context.Context) error {
 	return nil
 }
 
-// findClusterData finds the existing volumes with which a new cluster starts: those of a restore point, or those left by an earlier cluster of the App.
+// findClusterData is for an App whose replicas form a cluster, such as PostgreSQL. It finds the existing volumes with which a new cluster starts: those of
+// a restore point, or those left by an earlier cluster of the App.
 func (r *run) findClusterData(ctx context.Context) error {
 	switch {
 	case r.plan.ReplacesCluster(): // a new cluster replaces the current one, on the data of a restore point
@@ -90,7 +92,7 @@ func (r *run) findClusterData(ctx context.Context) error {
 
 // chooseNodes chooses a node for every new instance that isn't pinned to one. The result is keyed by replica, and is nil on a standalone server.
 func (r *run) chooseNodes(ctx context.Context) (nodes map[string]string, err error) {
-	if r.site.Mode != fleet.Cluster {
+	if isIncusCluster := r.site.Mode == fleet.Cluster; !isIncusCluster {
 		return nil, nil
 	}
 
@@ -136,7 +138,7 @@ func (r *run) lockExistingVolumes(ctx context.Context) error {
 			f.Advice = "Give each App its own volume. If the other apply was killed, wait a minute and apply again."
 			return f
 		}
-		if f := (*Failure)(nil); errors.As(err, &f) {
+		if f := (*Failure)(nil); errors.As(err, &f) { // every error of lock is a *Failure
 			return r.unchangedFailure(f.Kind, "lock volume "+wanted[name], f.Cause)
 		}
 		r.unlock = append(r.unlock, release)

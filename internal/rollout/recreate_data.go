@@ -21,13 +21,13 @@ import (
 //
 // g.Point is the restore point that the rollout takes, and g.Target an earlier one that the user has asked to restore, or nil. g.Upstreams are the
 // Apps outside the group, such as a database, whose data is part of the restore point. A build is an exact version of an image. Of a replica,
-// rep.Current is the old instance and rep.next the new one.
+// rep.Current is the old instance and rep.next the new one. A run is the part of the rollout that concerns one App.
 
 // prepareRestorePoint determines the volumes and upstreams of the group's restore point. If the request restores an earlier restore point
 // (g.Target), it also pins each App to the image build recorded there. It runs once for the whole group.
 func prepareRestorePoint(lead *run, ctx context.Context) (err error) {
 	g := lead.group
-	if !g.isJoint() {
+	if !g.isJoint() { // the replicas are replaced one by one, so there is no restore point for the whole group
 		return nil
 	}
 	if lead.want.LeavesData() { // no data can change
@@ -35,6 +35,7 @@ func prepareRestorePoint(lead *run, ctx context.Context) (err error) {
 		return nil
 	}
 
+	// g.Rollout is embedded, so this sets g.Point, g.Target and g.Upstreams.
 	g.Rollout, err = lead.pointStore().Prepare(ctx, g.plannedApps())
 	if err != nil {
 		return lead.unchangedFailure(nil, "prepare a restore point", err)
@@ -72,7 +73,7 @@ func adoptFiles(r *run, ctx context.Context) error {
 	})
 }
 
-// takeRestorePoint stops the owned upstreams, takes the restore point and writes the journal. If the request names an earlier restore point, it then
+// takeRestorePoint stops the Apps in g.Upstreams, takes the restore point and writes the journal. If the request names an earlier restore point, it then
 // restores that data. It runs once for the whole group.
 func takeRestorePoint(r *run, ctx context.Context) (err error) {
 	g, points := r.group, r.pointStore()
@@ -105,6 +106,7 @@ func takeRestorePoint(r *run, ctx context.Context) (err error) {
 		logFields = app.StepLogFields()
 	}
 	step("take restore point "+g.Point.Name, logFields, func(ctx context.Context) error {
+		// TakeBeside freezes the instances that keep running. It reuses the snapshots that were taken early, unless an instance has run since.
 		return points.TakeBeside(ctx, g.Point, g.volumeUsers(), g.earlySnapshots.result())
 	})
 
@@ -126,7 +128,7 @@ func takeRestorePoint(r *run, ctx context.Context) (err error) {
 }
 
 // recordInheritedBuilds handles Apps that have no instance but start on existing data. If any of them gets a different build, it records in the
-// restore point which builds last ran on their data.
+// restore point which builds last ran on their data. want.LastRan holds that build for each replica that has such data.
 func (g *group) recordInheritedBuilds() {
 	inheriting := slices.DeleteFunc(g.newInstances(), func(n newInstance) bool {
 		_, known := n.run.want.LastRan[n.rep.Replica.Key]
@@ -253,6 +255,8 @@ func closeJournal(r *run, ctx context.Context) error {
 // listens, including a service that the update has only restarted.
 func preserveFailedData(b *rollback, ctx context.Context) error {
 	g := b.group
+	// The data is saved unless no instance has run on it, the user has set keep_failed_data = false, or the failed version has run on a copy on
+	// another node, which is kept anyway. Served says that clients may have reached that version, and Joint that a journal restores the data.
 	failed := restore.FailedRun{
 		HasRun: g.mayHaveRunOnData.Load(), UserDiscards: b.want.Rollout.DiscardsFailedData, Served: true, Joint: true,
 		Inherited: g.HasNoInstances, // no App had an instance, so any existing data was left by a deleted App or stack
@@ -278,6 +282,7 @@ func preserveFailedData(b *rollback, ctx context.Context) error {
 		failing = append(failing, restore.Failing{Change: plannedAppOf(n.run), Instance: next, Volumes: n.rep.volumes})
 	}
 
+	// p describes the restore point for the failed data. RecordServed only notes it in the journal, and restoreVolumes takes it.
 	p := b.pointStore().AfterFailure(g.Point, failing...)
 	if g.HasNoInstances { // save only the volumes that existed before, because a failed creation deletes the others
 		p.Volumes = g.PriorVolumes
@@ -293,7 +298,7 @@ func preserveFailedData(b *rollback, ctx context.Context) error {
 // startedInstance returns the new instance if it may have run, and otherwise nil. It reads the instance from the server if the rollout ended before
 // the first health check, or between two starts. It returns nil for an instance on an offline node, where a rollback can't delete a volume either.
 func (n newInstance) startedInstance(ctx context.Context) (next *inventory.Instance, err error) {
-	if n.rep.next.Seen != nil || !n.rep.mayHaveRun() {
+	if n.rep.next.Seen != nil || !n.rep.mayHaveRun() { // Seen is the instance as a health check has last read it
 		return n.rep.next.Seen, nil
 	}
 

@@ -17,8 +17,8 @@ import (
 // This file restarts a deployed App on the user's request, outside any apply. A restart is a run whose plan changes nothing, so that it can drain,
 // stop and check instances with the same code as an update.
 //
-// rep.Current is a replica's instance, and rep.Instance its name. r.members is nil unless the instances form a cluster. unchanged builds the error
-// for a failure before any change.
+// rep.Current is a replica's instance, and rep.Instance its name. A cluster is an App whose instances replicate data, such as
+// PostgreSQL; r.members is nil for any other App. The function unchanged builds the error for a failure before any change.
 
 // RestartResult is the result of Restart.
 type RestartResult struct {
@@ -211,7 +211,7 @@ func (r *run) restartReplica(ctx context.Context, rep *replica) error {
 	wasCancelled := ctx.Err() != nil
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
-	if wasCancelled && rep.requested.stop {
+	if wasCancelled && rep.requested.stop { // the cancellation may have left the instance stopped
 		err = errors.Join(err, r.instances.Start(ctx, rep.Instance))
 	}
 	return errors.Join(err, r.returnToService(ctx, rep))
@@ -269,7 +269,9 @@ func (r *run) returnToService(ctx context.Context, rep *replica) error {
 		current = target.Seen
 	}
 
-	if r.want.App.Floating != nil { // the drain has lowered the instance's priority for the floating address, and Promote raises it again
+	// A floating address moves between the App's instances by their priority. The drain has lowered this instance's priority, and Promote raises it
+	// again for the instance in Green.
+	if r.want.App.Floating != nil {
 		handover := renderer.Handover{
 			App: r.want.App, Generation: current.Tags.Generation, Green: renderer.Target{Instance: current.Name}, Machine: r.instances,
 		}
@@ -281,7 +283,7 @@ func (r *run) returnToService(ctx context.Context, rep *replica) error {
 	// Redirect switches only what still points at the instance as it was before the restart (rep.planned.Current). An endpoint that has moved to
 	// another replica stays there, because this one may not be healthy.
 	err = errors.Join(r.router.Redirect(ctx, rep.planned.Current, current), r.router.OpenPorts(ctx), r.router.Confirm(ctx))
-	r.router.Announce(ctx)
+	r.router.Announce(ctx) // give dependent Apps the instance's address
 	return err
 }
 

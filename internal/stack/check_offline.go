@@ -17,7 +17,8 @@ import (
 
 // This file holds the checks for a stack in a cluster with offline nodes. The stack can "abandon" its instances on such a node and start new ones
 // elsewhere, but only if the old and the new instances cannot interfere with each other. A StrandedCopy describes the instances and volumes on such a
-// node. A fence is an Incus profile that keeps the old instances from starting when their node returns.
+// node. A fence is an Incus profile that keeps the old instances from starting when their node returns. Once the node is back, an apply "retires"
+// the abandoned instances, that is, deletes them.
 
 // Outage describes an offline or evacuated node that prevents the stack from being changed.
 type Outage struct {
@@ -163,7 +164,8 @@ func (c Change) lostVolumes(current deployed) (names []string) {
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
-// losesData reports whether the stack has lost volumes together with a node. It is the value of Work.HasLostDataNode.
+// losesData reports whether the stack has lost volumes together with a node: volumes are missing, and the change abandons a node or the stack spans the
+// cluster. The result becomes Work.HasLostDataNode.
 func (c Change) losesData(current deployed) bool {
 	return len(c.lostVolumes(current)) > 0 && (c.abandonsNode() || c.spansCluster)
 }
@@ -174,7 +176,8 @@ func (c Change) checkLostData(current deployed, dataNode string) error {
 	lost := c.lostVolumes(current)
 	hasAbandonedNode := c.abandonsNode()
 	for _, nodeCopy := range c.copiesToRetire {
-		// An earlier apply abandoned this node, and the placement now puts the data there again.
+		// An earlier apply abandoned this node, and the placement now puts the data there again. If volumes are lost, the user has to choose between the
+		// old data on that node and the backup.
 		dataReturnsThere := nodeCopy.WasAbandoned && nodeCopy.Node == dataNode
 		if len(lost) > 0 && !hasAbandonedNode && dataReturnsThere {
 			return current.returnedNodeError(nodeCopy)
@@ -195,7 +198,7 @@ func (c Change) checkLostData(current deployed, dataNode string) error {
 // returnedNodeError returns the error for a node that came back after an interrupted apply had abandoned it. The message lists the commands that put the
 // old instances back into use.
 func (d deployed) returnedNodeError(nodeCopy StrandedCopy) error {
-	var substitutes []string
+	var substitutes []string // the instances that were created in place of the abandoned ones
 	for _, s := range d.services.Sorted() {
 		for _, i := range s.Observed.Instances() {
 			substituteSuffix := app.SubstituteName("", i.Node) // "-on-NODE", added because an abandoned instance had the usual name

@@ -22,7 +22,7 @@ func (c Change) chooseStrategy() Strategy {
 		return Strategy{plan.StackCreate, "the stack is new"}
 	}
 
-	// With start-first, the user has chosen to go without a restore point.
+	// In a rolling update (start-first), each new instance starts while the old one still runs. The user has thereby chosen to go without a restore point.
 	if c.wantsRolling() && c.whyNotRolling() == "" {
 		return Strategy{plan.StackRolling, "each service that changes can start first"}
 	}
@@ -32,7 +32,8 @@ func (c Change) chooseStrategy() Strategy {
 		return Strategy{plan.StackInPlace, "no service gets a new instance"}
 	}
 
-	// Only a restore point can undo changes to data. keepsRunning decides which services stop for it.
+	// Only a restore point can undo changes to data. StackRecreate takes one, and keepsRunning decides which services stop for it. StackReplace takes
+	// none, and stops only the replaced services. usesRestorePoint means that the user returns the stack to an earlier restore point.
 	if c.usesRestorePoint() || c.movesData() {
 		return Strategy{plan.StackRecreate, "its data is restored or moves"}
 	}
@@ -70,7 +71,12 @@ func (c Change) whyRestorePoint(s ServiceChange) string {
 	return ""
 }
 
-// keepsRunning reports whether the service keeps running while other services of the stack are stopped.
+// keepsRunning reports whether the service keeps running while other services of the stack are stopped. With StackRecreate, all of these must hold:
+//   - No data is restored, neither from an earlier restore point nor by rolling back an interrupted apply.
+//   - The service has no reason of its own to restart.
+//   - The service has no data, or freezing it is enough for a snapshot.
+//
+// The other strategies but StackReplace stop no service for the sake of another, so the question doesn't arise, and the result is false.
 func (c Change) keepsRunning(s ServiceChange) bool {
 	switch c.Strategy.Kind {
 	case plan.StackReplace:
@@ -96,8 +102,8 @@ func (c Change) needsNoRestart(s ServiceChange) bool {
 }
 
 // mayBeFrozen reports whether it is enough to freeze the service while its volumes are snapshotted, instead of stopping it. Such a snapshot is like a
-// power cut, which PostgreSQL is designed to survive (except for unlogged tables, for which the read step checks later). Other
-// programs may only save their data when they stop. The update must also need nothing else from the volumes.
+// power cut, which PostgreSQL is designed to survive (except for unlogged tables, which are checked for later, on the server). Other
+// programs may only save their data when they stop. In addition, no other service may share its volumes, and the data must stay on its node.
 func (c Change) mayBeFrozen(s ServiceChange) bool {
 	survivesPowerCut := s.compose.Database && s.existing.ImageInfo.IsPostgreSQL()
 	sharesVolume := slices.ContainsFunc(c.Services, func(other ServiceChange) bool { return other.Name != s.Name && s.sharesVolumeWith(other) })
@@ -124,7 +130,7 @@ func (c Change) rootDiskOf(s ServiceChange) plan.RootDisk {
 	case len(s.Want.App.Ports) > 0, c.joinsOtherStacks(s): // the disk also holds data from outside the stack, of which no copy would remain
 		return plan.LeaveDisk
 	case slices.ContainsFunc(c.Services, isClient):
-		return plan.ResetDiskIfQuick
+		return plan.ResetDiskIfQuick // only services of this stack write to it, and the rollback resets their data too
 	}
 	return plan.LeaveDisk
 }

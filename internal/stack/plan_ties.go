@@ -17,6 +17,7 @@ import (
 
 // tiesOf returns the ties that result from the service's volumes, server folders, devices and shared network namespace.
 func (b appBuilder) tiesOf(s compose.Service, image compose.Image) (ties []string) {
+	// a is the service's App, including the volumes that its image declares, and with the folders in shared storage applied.
 	a, _ := s.WithImage(image)
 	a = compose.WithShared(a, b.sharedFolders())
 
@@ -32,11 +33,11 @@ func (b appBuilder) tiesOf(s compose.Service, image compose.Image) (ties []strin
 	if len(b.pinningResources(s)) > 0 {
 		ties = append(ties, placement.LocalDataTie)
 	}
-	if b.backsUpFolderOf(s.App.Devices) || b.backsUpFolderOf(b.Overrides[s.Name].Devices) { // a single agent on the data node makes the whole backup
+	if b.backsUpFolderOf(s.App.Devices) || b.backsUpFolderOf(b.Overrides[s.Name].Devices) { // one backup agent reads both the folders and the volumes
 		ties = append(ties, placement.LocalDataTie)
 	}
 
-	// With `network_mode: service:NAME`, one service joins the network namespace that another one lends. Both get a tie with the owner's name.
+	// With `network_mode: service:NAME`, one service joins the network namespace that another one lends. Both get a tie with the lender's name.
 	if network := a.Container.Options.Network; network.JoinedInstance != "" || network.Lends != "" {
 		ties = append(ties, "the network of "+cmp.Or(network.JoinedInstance, a.Name))
 	}
@@ -97,7 +98,7 @@ func nodeResources(devices map[string]map[string]string) (all []string) {
 		device := devices[name]
 		folder, isData := app.ServerDataPath(device)
 		switch kind := device["type"]; {
-		case device[app.KeyShared] != "": // all nodes have it
+		case device[app.KeyShared] != "": // it is in shared storage, which all nodes have
 		case isData:
 			all = append(all, "folder "+folder)
 		case kind == "nic" && device["parent"] != "":

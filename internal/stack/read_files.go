@@ -17,6 +17,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
+// In this file, a location is the storage behind a path in a container, such as a folder in a volume. A remount is a path (mountPath) whose location
+// changes, from `from` to `to`. Volume.Common describes a volume of the stack, including the files that the provider copies into it from the Compose project.
+
 // fileReader inspects the files in a stack's volumes, and in the server folders that its instances mount. The checks use it to find out whether a
 // mount contains data.
 type fileReader struct {
@@ -44,7 +47,7 @@ func (r fileReader) findData(ctx context.Context, at location) (string, error) {
 	}
 
 	found, err := r.client.FindFiles(ctx, r.deployed.fileTreeOf(at), copiedPaths)
-	for _, path := range copiedPaths {
+	for _, path := range copiedPaths { // a digest has gonePrefix if the file has since been deleted from the Compose project
 		if found[path] != nil && !volume.Untouched(*found[path], strings.TrimPrefix(copied[path], gonePrefix)) {
 			return path, nil
 		}
@@ -90,7 +93,7 @@ func (r fileReader) alreadyCopied(ctx context.Context, m remount, file string) b
 		from, folder = incus.FileTree{Instance: old.Name}, m.mountPath
 	}
 
-	found, _ := r.client.FindFiles(ctx, from, []string{file})
+	found, _ := r.client.FindFiles(ctx, from, []string{file}) // a file that can't be read doesn't count as copied
 	target := path.Join(m.to.folder, strings.TrimPrefix(file, folder))
 	return found[file] != nil && slices.ContainsFunc(m.to.volume.Common.Files, func(f renderer.File) bool {
 		return f.Path == target && volume.Untouched(*found[file], f.Digest())
@@ -113,7 +116,8 @@ func (r fileReader) firstMissing(ctx context.Context, subpath location) (missing
 	return missing, err
 }
 
-// folderHasFiles reports whether the original, adopted folder on the server has files at the subpath. It reads that folder through a running service.
+// folderHasFiles is for a volume that has replaced a server folder (adopt_folders). It reports whether that original folder has files at the subpath. It
+// reads the folder through a running service, and returns false if it can't.
 func (r fileReader) folderHasFiles(ctx context.Context, subpath location) bool {
 	return r.deployed.services.any(func(s *Service) bool {
 		if s.AdoptedFolders[subpath.storageName()] == "" || !s.hasReadableMounts() {
@@ -122,7 +126,7 @@ func (r fileReader) folderHasFiles(ctx context.Context, subpath location) bool {
 
 		// The instance also mounts the original folder, at AdoptedPath.
 		at := app.AdoptedPath(subpath.storageName()) + subpath.folder
-		found, _ := r.client.FindAnyFile(ctx, incus.FileTree{Instance: s.Observed.First().Name}, at, func(string) bool { return true }) // may be unreadable
+		found, _ := r.client.FindAnyFile(ctx, incus.FileTree{Instance: s.Observed.First().Name}, at, func(string) bool { return true })
 		return found != ""
 	})
 }

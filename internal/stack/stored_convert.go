@@ -7,7 +7,8 @@ import (
 )
 
 // This file converts a service's configuration to and from the stored types in stored.go. Each store function has a load method as its inverse.
-// The stored names can't change, so some differ: an App's Owner is stored as Stack, and so is Common, the part of a volume that belongs to the stack.
+// The stored names can't change, so some differ from the names in the code. An App's Owner, the name of its stack, is stored as Stack. A volume's
+// Common, which is set if the volume belongs to the whole stack, is stored as Stack too.
 
 func storeConfig(s plan.DesiredState) storedConfig {
 	c := storedConfig{

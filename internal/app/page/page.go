@@ -69,8 +69,8 @@ type Page struct {
 	forceRequest bool // request the page even if it has denied access; see Page.DeniesAccess
 }
 
-// DeniesAccess reports whether the response denied access, so that the service may count further requests as failed logins. For such a page, later
-// probes only open a connection; see Pages.WithRetry for the exception.
+// DeniesAccess reports whether the response denied access. The service may count further requests for such a page as failed logins, so later probes
+// only open a connection; see Pages.WithRetry for the exception.
 func (p Page) DeniesAccess() bool {
 	return p.Status == http.StatusUnauthorized || p.Status == http.StatusForbidden || p.Status == http.StatusTooManyRequests
 }
@@ -139,7 +139,7 @@ func (all Pages) Text() string {
 	return string(text)
 }
 
-// WithRetry returns a copy in which each guarded page (see Page.DeniesAccess) is requested once more by the next probe.
+// WithRetry returns a copy in which each page that has denied access (see Page.DeniesAccess) is requested once more by the next probe.
 func (all Pages) WithRetry() Pages {
 	all = slices.Clone(all)
 	for n := range all {

@@ -69,7 +69,8 @@ func runBackup(s backup.Secrets, client *incus.Client) {
 	}
 }
 
-// loadSecrets reads the agent's settings and credentials from its container, and creates an Incus client from them.
+// loadSecrets reads the agent's settings and credentials from its container, and creates an Incus client from them. All three roles use the file and
+// the type of package backup for this.
 func loadSecrets() (s backup.Secrets, client *incus.Client, err error) {
 	text, err := os.ReadFile(backup.SecretsFile)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 
 // This file is the part of the watcher that coordinates the replicas of an App on one node. Each replica broadcasts a beacon, an Ethernet frame that
 // reports whether it is ready (see launcher.Beacon). A replica that is not ready forwards new connections to a sibling (handover.go), and resets its
-// keep-alive connections (drain.go).
+// keep-alive connections (drain.go), so that their clients reconnect to a replica that is ready.
 
 // resetInterval is how long a replica must be unready before it resets its keep-alive connections. By then, the service's name no longer resolves to this
 // replica. The reset is repeated at this interval, because clients come back while no replica is ready.
@@ -38,7 +38,7 @@ type replica struct {
 	handover handover
 
 	lastReset   time.Time // start of the last round of resets, or the last time that the replica was ready
-	round       int       // counts the rounds of resets; each round resets the connections that were opened in older rounds
+	round       int       // counts the rounds of resets; each round resets the connections that were opened before the previous round
 	isResetting bool
 }
 
@@ -122,8 +122,8 @@ func (r *replica) receiveBeacons(received chan<- sibling) {
 func (r *replica) recordSibling(s sibling) bool {
 	before := r.siblings[s.Address]
 	r.siblings[s.Address] = s
-	isBack := s.receivedAt.Sub(before.receivedAt) > launcher.BeaconLife
-	return !s.Ready && (isBack || before.Ready)
+	hasJustStarted := s.receivedAt.Sub(before.receivedAt) > launcher.BeaconLife // its last beacon has expired, or there was none
+	return !s.Ready && (hasJustStarted || before.Ready)
 }
 
 // updateRules drops expired siblings, and adjusts the handover and the keep-alive resets to the replica's readiness.
@@ -137,13 +137,13 @@ func (r *replica) updateRules(w launcher.Watch, ready bool) {
 		r.lastReset = time.Now()
 		if r.isResetting {
 			unreadyResetter.disable()
-			r.round++ // skip a round, so that the next round spares no existing connection
+			r.round++ // a round spares the connections of the previous one, so skip a number to make the next round reset them all
 		}
 		r.isResetting = false
 	case time.Since(r.lastReset) > resetInterval:
 		r.lastReset = time.Now()
 		r.round++
-		if err := unreadyResetter.startRound(r.round); !r.isResetting {
+		if err := unreadyResetter.startRound(r.round); !r.isResetting { // warn only in the first round
 			warnOnError("end the connections that are kept alive", err)
 		}
 		r.isResetting = true

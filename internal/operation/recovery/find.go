@@ -20,6 +20,9 @@ import (
 )
 
 // This file lists and opens backups, and checks that the configured images can start on the data of a backup.
+//
+// A build is the exact content of an image, identified by its digest. j.Wants holds the request for each App of the group that is restored, and j.live
+// the group's existing instances. An upstream is an App that another App depends on, and whose data may be part of that App's backup.
 
 // openedBackup is a backup whose manifest has been read. The Apps and volumes in the manifest are renamed for the group that restores it.
 type openedBackup struct {
@@ -53,8 +56,8 @@ func (opened *openedBackup) pinBuild(want *plan.Request) {
 	}
 }
 
-// listBackups lists the restorable backups. A damaged backup makes the full listing fail, so that the latest backup can't be determined. In that case,
-// listBackups still looks up the backup with the given id, unless id is Latest.
+// listBackups lists the backups, except those that are known to be incomplete. A damaged backup makes the full listing fail, so that the latest backup
+// can't be determined. In that case, listBackups still looks up the backup with the given id, unless id is Latest.
 func (j *Job) listBackups(ctx context.Context, id string) (catalog, error) {
 	all, err := j.agents.List(ctx)
 	if err != nil && id != Latest {
@@ -93,7 +96,7 @@ func (j *Job) openBackup(ctx context.Context, c catalog, s backup.Snapshot) (*op
 		}
 	}
 
-	a := j.Wants[0].App
+	a := j.Wants[0].App                       // Uses maps the keys of the App's upstreams to the names of those Apps
 	restoredUpstreams := maps.Clone(a.Uses()) // keep only those with restore = true
 	maps.DeleteFunc(restoredUpstreams, func(_, name string) bool { return !a.Restore[name] })
 	opened := &openedBackup{Manifest: m.For(j.owner(), restoredUpstreams), snapshot: s, newest: c.ownedBy(s.Owner)[0]}
@@ -173,6 +176,7 @@ func (j *Job) checkVersions(opened *openedBackup) error {
 			}
 		}
 
+		// Versions can be compared only within one known App type.
 		kind, err := j.Engine.Types.Get(current.Type)
 		if err != nil || current.Owner != "" || current.Type != saved.Type { // only a stack's service has an Owner
 			continue

@@ -56,7 +56,8 @@ func (h HaltedPolicy) Check(ctx context.Context, e *rollout.Engine, owner string
 			return validationError("this project has no homelabops_backup named %q. Refer to its id in backup", name)
 		}
 	}
-	return cmp.Or(h.checkNameConflict(project, owner, app.StackOf(own[0].Config)), h.checkRepositories(project, before.Scope))
+	stackName := app.StackOf(own[0].Config) // empty for a single App
+	return cmp.Or(h.checkNameConflict(project, owner, stackName), h.checkRepositories(project, before.Scope))
 }
 
 // Apply stores the policy on each instance of the group whose current policy differs.
@@ -69,7 +70,7 @@ func (h HaltedPolicy) Apply(ctx context.Context, e *rollout.Engine) error {
 	shared := sharedFolderOf(project.Where(h.ownsInstance)) // a stack's folder in shared storage, which its backups always include
 	for _, raw := range project.Where(h.ownsInstance) {
 		have := app.BackupOf(raw.Config)
-		have.Image = cmp.Or(have.Image, h.Images[raw.Config[app.KeyApp]])
+		have.Image = cmp.Or(have.Image, h.Images[raw.Config[app.KeyApp]]) // an instance that had no backups has not recorded its image name
 		want := app.BackupTag{Backup: h.WithShared(shared), Image: have.Image}.Text()
 		if want != have.Text() {
 			err = errors.Join(err, tagHalted(ctx, e, raw.Name, raw.Description, want))

@@ -54,7 +54,7 @@ type RunResult struct {
 // App, and must have deleted the leftovers of earlier applies with temporary.Sweeper.
 func (s Sandbox) Run(ctx context.Context, fill Fill) (_ RunResult, failure *rollout.Failure) {
 	owner := rollout.OwnerOf(s.Wants)
-	t, err := s.prepareTrial(ctx)
+	t, err := s.prepareTrial(ctx) // a trial is the state of one run: the sandbox's names, network and requests
 	if err == nil {
 		err = inventory.Errors(t.problems(ctx))
 	}
@@ -69,6 +69,7 @@ func (s Sandbox) Run(ctx context.Context, fill Fill) (_ RunResult, failure *roll
 		return t.summarize(results), nil
 	}
 
+	// Kind is the error that callers match with errors.Is, and Cause is the one that the user reads.
 	failure = &rollout.Failure{Kind: err, App: owner, Cause: retry.ExplainCancel(err)}
 	if f, isFailure := errors.AsType[*rollout.Failure](err); isFailure { // keep the details of the failed rollout in the sandbox
 		failure.Instance = f.Instance
@@ -149,7 +150,7 @@ func (t *trial) summarize(results []rollout.Result) RunResult {
 		for _, text := range verdict.Texts(pageCheck.Doubts) {
 			doubts = append(doubts, name+": "+text)
 		}
-		for _, text := range verdict.Texts(pageCheck.Unjudged) {
+		for _, text := range verdict.Texts(pageCheck.Unjudged) { // failures that don't count, because a backend outside the sandbox may be the cause
 			startups[len(startups)-1] += " (" + text + ")"
 		}
 	}

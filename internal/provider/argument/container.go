@@ -43,7 +43,7 @@ func (r *Reader) Words(argument string, l types.List) []string {
 			r.Refuse(at, "Invalid command", "Element %d of %s contains a NUL character, which no program can receive.", n+1, argument)
 		case argument == "command" && n == 0 && IsSet(text) && text.ValueString() == "":
 			r.Refuse(at, "Invalid command", "The first element of command is empty. Set it to the program.")
-		case argument == "args" && text.IsNull(): // command has always accepted null
+		case argument == "args" && text.IsNull(): // a null element of command stays allowed, because earlier releases accept it
 			r.Refuse(at, "Null value", "Element %d of args is null. Set a value or remove it.", n+1)
 		}
 	}

@@ -1,7 +1,7 @@
 // Package spelling finds misspelt keys in nested arguments by parsing the files of a Terraform configuration.
 //
-// The provider can't find them in its requests, because Terraform drops the unknown keys of a nested argument before it calls the provider. An argument
-// with a dynamic type would keep them, but would have a different type in the state and in references.
+// The provider can't find such keys in its requests, because Terraform drops the unknown keys of a nested argument before it calls the provider. Declaring
+// the argument with a dynamic type would keep the keys, but is no alternative: it would change the argument's type in the state and in references.
 package spelling
 
 import (

@@ -150,15 +150,15 @@ func keepLegacyValues(planned types.Map, state *model, project *compose.Project)
 	entries := entriesOf(planned)
 	for name, prior := range entriesOf(state.Services) {
 		s, _ := project.Service(name)
-		// Earlier releases left more label values null. The conversion can't fail for strings.
+		// FormerLabels are the labels as earlier releases computed them, with more null values. The conversion can't fail for strings.
 		formerLabels, _ := types.MapValueFrom(context.Background(), types.StringType, s.FormerLabels)
 
-		// The planned port is the lowest port of the Compose file and the image. Keep a prior value that came from the Compose file alone.
+		// The planned port is the lowest port that the Compose file or the image names. Keep a prior value that was computed from the Compose file alone.
 		lowestPortInFile := s.Exposed
 		if entries[name] != nil && prior["port"].Equal(portValue(lowestPortInFile)) && lowestPortInFile != 0 {
 			entries[name]["port"] = prior["port"]
 		}
-		if entries[name] != nil && prior["host"].IsNull() {
+		if entries[name] != nil && prior["host"].IsNull() { // the state has no host yet
 			entries[name]["host"] = prior["host"]
 		}
 		switch {

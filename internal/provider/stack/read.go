@@ -23,7 +23,7 @@ import (
 )
 
 // This file reads a stack from the server. The result goes into the computed attributes, and into stack.PrivateState, the private state from which the next
-// plan is computed. Each service runs as one App, and Service.Observed is that App as it was read from the server.
+// plan is computed. The code calls that private state "memory". Each service runs as one App, and Service.Observed is that App as it was read from the server.
 
 // Refresh implements workload.Workload. It returns the state as read from the server, or nil if the stack no longer exists. It does not read the
 // Compose files, so a refresh works without them.
@@ -42,7 +42,7 @@ func (o *stackWorkload) Refresh(ctx context.Context) (saved any, diags diag.Diag
 		return nil, diags
 	}
 
-	// The stack is gone only if neither its instances nor its network exist.
+	// The stack is gone only if neither its instances nor its network exist. In that case, also warn about its volumes that have disappeared.
 	if o.memory.Services.Empty() {
 		if exists, err := m.network(o.Connection.Project).Exists(ctx, o.Connection.Client); err == nil && !exists {
 			return nil, append(diags, outcome.Warnings(noun, m.Name.ValueString(), app.GoneVolumes(reader.GoneVolumes(ctx, previousInstances)))...)
@@ -172,7 +172,7 @@ func (o *stackWorkload) refreshTags(ctx context.Context) diag.Diagnostics {
 		queried[s.Image] = true
 		records[s.Image] = cmp.Or(records[s.Image], &follow.Record{})
 		record := records[s.Image]
-		record.RecordDevices(s.Observed)
+		record.RecordDevices(s.Observed) // notes whether a device holds data, which the plan can't ask the server
 		runningDigest, runningFingerprint := first.Tags.Digest, first.Tags.Image
 		if err := record.Refresh(ctx, source, runningDigest, runningFingerprint); err != nil {
 			warnings = append(warnings, o.TagCheckWarning(s.Image, source, err))

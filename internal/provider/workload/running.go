@@ -84,7 +84,7 @@ func appliedState(ctx context.Context, state tfsdk.State, private outcome.Privat
 		}
 	}
 
-	delete(arguments, runningArgument)
+	delete(arguments, runningArgument) // it becomes null, so that the result looks like the state of a running workload
 	return withArguments(ctx, state, arguments), diags
 }
 
@@ -191,8 +191,8 @@ func (r *Lifecycle) planStop(ctx context.Context, req resource.ModifyPlanRequest
 	}
 	resp.Plan.Raw = tftypes.NewValue(req.Plan.Raw.Type(), planned)
 
-	// An instance may run although the state has running = false. asStopped replaces only the statuses of running instances, so its result depends on the
-	// replacement status only if there is such an instance.
+	// An instance may run although the state has running = false. To find out, call asStopped with two different statuses. It replaces only the statuses
+	// of running instances, so the two results differ exactly if there is such an instance.
 	stopped := asStopped(resp.Plan, replica.Stopped)
 	hasRunningInstance := func() bool { return !stopped.Equal(asStopped(resp.Plan, nil)) }
 	needsStop := !hasRunningFalse(req.State.Raw) || hasRunningInstance()

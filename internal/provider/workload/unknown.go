@@ -15,8 +15,8 @@ import (
 // This file checks an App or an instance whose configuration has values that are known only during the apply. No real plan is possible then, so a trial
 // plan assumes that the unknown values change.
 //
-// The errors of the trial are normally reported as a warning. They remain errors only if they also occur when the values stay the same, and if the unknown
-// values are merely passed to the instance, so that their content can't matter.
+// The errors of the trial are normally reported as a warning, because they may result from that assumption. They remain errors only if they also occur
+// when the values stay the same, and if the unknown values are merely passed to the instance, so that their content can't matter.
 
 var (
 	// passThroughArguments hold text that is only passed to the instance.
@@ -81,7 +81,7 @@ func placeholderVariables(unknown argument.Unknowns) map[string]string {
 }
 
 // trialPlan plans and checks a configuration with assumed values, after adding variables to its environment. It returns nil if that configuration is
-// invalid or incomplete.
+// invalid or incomplete, and leaves it to the apply to report why.
 func (p *Planning) trialPlan(ctx context.Context, config tfsdk.Config, variables map[string]string) (*Planning, diag.Diagnostics) {
 	assumed := p.kind.NewModel()
 	if diags := config.Get(ctx, assumed); diags.HasError() || assumed.Shared().Image.IsNull() {

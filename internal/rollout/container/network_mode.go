@@ -50,7 +50,9 @@ func (s *Setup) addNetworkModeSettings(spec renderer.Spec, settings *launcher.Se
 		settings.BridgeAddress = s.networks.gateway
 		settings.ServerAddrs = s.serverAddresses
 	}
-	if network.JoinedInstance != "" && s.Site.Boot.Restart(spec) != "false" { // it joins another service's network, and automatic restarts are not turned off
+	// If the container joins another service's network, and automatic restarts are not turned off, the launcher may have to restart the program. To do
+	// that cleanly, it must know how to stop it.
+	if network.JoinedInstance != "" && s.Site.Boot.Restart(spec) != "false" {
 		settings.StopSignal = s.stopSignal(spec)
 		settings.StopSeconds = int(cmp.Or(s.App.Lifecycle.StopTimeout, retry.StopTimeout).Seconds())
 	}
@@ -83,7 +85,7 @@ func (s *Setup) checkNetworkMode(spec renderer.Spec) error {
 //
 // The container keeps its own user namespace, because LXC 6.0.4 would otherwise leave its root disk unmapped. As a result, it may neither change the
 // network's sysctls nor mount a sysfs for the network, so it gets parts of the server's /sys instead. The whole of /sys would expose the cgroups of
-// other containers. The start-host hook is cleared because it would start a second DHCP client.
+// other containers. The start-host hook is cleared because it would start a second DHCP client. In LXC, an empty value clears a key's earlier values.
 func (s *Setup) sharedNetworkLines(spec renderer.Spec) []string {
 	name := spec.Container.Options.Network.JoinedInstance
 	if name == "" {
@@ -139,7 +141,7 @@ func (s *Setup) readServerAddresses(ctx context.Context, instances *instance.Cli
 	return slices.Compact(slices.Sorted(slices.Values(all)))
 }
 
-// bridgeLANDevice turns the macvlan device on the LAN into a bridged device, if its parent is a bridge.
+// bridgeLANDevice turns the macvlan device on the LAN into a bridged device, if shouldBridgeLAN has decided so (s.bridgesLAN).
 func (s *Setup) bridgeLANDevice(devices map[string]map[string]string) {
 	if device := devices[launcher.LANDevice]; s.bridgesLAN && device != nil {
 		devices[launcher.LANDevice] = app.AdaptDevice(device, map[string]string{"nictype": "bridged"})

@@ -38,7 +38,7 @@ type Inheritor struct {
 func (h *Inheritor) Read(ctx context.Context, e *rollout.Engine, kind renderer.Renderer, name string) {
 	s, inRegistry := SourceOf(e, name, kind)
 	if !inRegistry {
-		h.SameName = false
+		h.SameName = false // there is no build to stay on, so Choose only checks whether the image can use the data
 		return
 	}
 
@@ -77,7 +77,7 @@ func (h Inheritor) Choose() Choice {
 	if !h.SameName { // the user has chosen another image, so the only question is whether it can use the data
 		return Choice{Refusal: h.incompatibility()}
 	}
-	// If the tag could not be read, stay on the last build, provided that it still exists.
+	// If the tag could not be read (Next is empty), stay on the last build, provided that it still exists.
 	if h.Next.Digest == "" && h.IsLastGone {
 		return Choice{}
 	}
@@ -98,7 +98,8 @@ func (h Inheritor) Choose() Choice {
 		return Choice{Digest: h.Last.Digest, HoldReason: objection}
 	}
 
-	// The update is allowed. It is safer once the last build runs again, so postpone it, unless the user has asked for it with the `version` argument.
+	// The update is allowed. With follow_tag, the next apply can make it as an ordinary update, which rolls back if it fails. So start the last build now,
+	// unless that build is no safe rollback target, or the user has asked for the new one with the `version` argument.
 	record := Record{Running: Build{Version: h.Last.Version}, Latest: h.Next}
 	userAccepted := record.IsOtherVersion(h.VersionArg)
 	canRollBack := !h.IsLastGone && !h.NeverPromoted
@@ -108,7 +109,7 @@ func (h Inheritor) Choose() Choice {
 	return Choice{}
 }
 
-// Warning tells the user why the named image starts with its last build instead of the latest one.
+// Warning tells the user why the image with the given name starts with its last build instead of the latest one.
 func (h Inheritor) Warning(name, why string) app.Warning {
 	return app.Warningf(app.HeldTitle, "%q starts as %s, which has last run on the data. It is not updated to %s: %s.",
 		name, h.LastInRegistry, h.Next, why)

@@ -60,7 +60,7 @@ func (c *Checker) checkLauncherWaiting(ctx context.Context, s *Monitored) error 
 		return nil
 	}
 
-	// While it waits, the launcher writes the reason into this file.
+	// While it waits, the launcher writes the reason into this file. A file that can't be read counts as no reason.
 	switch text, _, _ := c.ReadFile(ctx, s.Name, launcher.WaitingFile); {
 	case text == "":
 		return nil
@@ -103,7 +103,7 @@ func (c *Checker) checkNotRestarted(ctx context.Context, s *Monitored, passed bo
 	switch {
 	case p.healthyStart.IsZero(): // the first check that passes
 		p.healthyStart = raw.LastUsedAt
-		s.answered = true // unlike p, this outlasts a restart
+		s.answered = true // records that the instance has ever passed a check; unlike p, it outlasts a restart
 		if !p.firstSeen.IsZero() {
 			p.startup = c.Reader.Clock.Now().Sub(p.firstSeen)
 		}
@@ -117,7 +117,7 @@ func (c *Checker) checkNotRestarted(ctx context.Context, s *Monitored, passed bo
 		p.healthyStart = time.Time{}
 		return err
 	}
-	return AsTerminal(err)
+	return AsTerminal(err) // further checks can't make up for this failure
 }
 
 // StillRuns returns an error if an instance has stopped or restarted since it first passed a check.
@@ -126,6 +126,7 @@ func (c *Checker) StillRuns(ctx context.Context, s *Monitored) error {
 	if err != nil || s.process.healthyStart.IsZero() || (raw.Running() && s.process.healthyStart.Equal(raw.LastUsedAt)) {
 		return nil // a failed request proves nothing about an instance that has passed all its checks
 	}
+	// A service that is allowed to end, such as a one-time job, has not failed if its exit status is 0.
 	if mayExit := raw.Config[app.KeyExitPolicy] != ""; mayExit && c.checkExitStatus(ctx, s.Name) == nil {
 		return nil
 	}

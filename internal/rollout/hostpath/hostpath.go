@@ -66,7 +66,8 @@ func (c Container) fitFolder(ctx context.Context, tools *toolbox.Toolbox, name s
 	}
 
 	// FileSystems starts with the file system of the path itself, which is followed by the nested ones.
-	// An old device that was not adapted did not include the nested file systems, so the service may have written below their mount points.
+	// An old device that was not adapted did not include the nested file systems, so the service may have written into the folders on which they are
+	// mounted. The new container sees those file systems there instead.
 	gainsFileSystems := wasMounted && len(found.FileSystems) > 1 && c.Old.OwnDevices[name][app.KeyOriginalValues] == ""
 	if gainsFileSystems && c.Old.OwnDevices[name]["readonly"] == "" {
 		c.Warn("Files may be hidden", "the service now sees the file systems below %[1]s, such as %[2]s. They cover what it has written there before. "+
@@ -82,7 +83,7 @@ func (c Container) fitFolder(ctx context.Context, tools *toolbox.Toolbox, name s
 func (c Container) mountTree(name string, found toolbox.Path) error {
 	configured := c.Devices[name]
 	privileged, readOnly := app.IsTrue(c.Config["security.privileged"]), app.IsTrue(configured["readonly"])
-	// shiftValue returns "true" if the file system supports mapped owners (f.Maps), and otherwise "", which removes the key from the device.
+	// shiftValue returns "true" if the file system supports mapped owners, and otherwise "", which removes the key from the device.
 	shiftValue := func(f toolbox.FileSystem) string { return map[bool]string{true: "true"}[f.CanIDMap] }
 
 	changes := map[string]string{"shift": shiftValue(found.FileSystems[0])}
@@ -90,7 +91,7 @@ func (c Container) mountTree(name string, found toolbox.Path) error {
 		changes["propagation"] = "private" // otherwise a file system that the server mounts later would be writable
 	}
 	canMapAll := !slices.ContainsFunc(found.FileSystems, func(f toolbox.FileSystem) bool { return !f.CanIDMap })
-	if found.IsFolder && !readOnly && (privileged || canMapAll) {
+	if found.IsFolder && !readOnly && (privileged || canMapAll) { // a privileged container sees the real owners, and needs no mapping
 		changes["recursive"], found.FileSystems = "true", nil // one mount covers all file systems, so the loop below has nothing to do
 	}
 	c.Devices[name] = app.AdaptDevice(configured, changes)

@@ -87,7 +87,7 @@ func AllocateAddresses(c PlannedChange, table *addresses.Allocations, inUse addr
 	assigned := map[string]netip.Addr{}
 	var needAddress []string
 	for _, t := range c.Plan.Tasks {
-		// A new instance may inherit the address of the instance that it replaces.
+		// A new instance may inherit the address of the instance that it replaces. refreshed gives t that instance as it is on the server now.
 		if kept := c.refreshed(t).KeptAddress(table.Network); t.Creates() && slices.Contains(table.Subnet.Pool(), kept) {
 			assigned[t.Replica.Key] = kept
 		} else if t.Creates() {
@@ -136,7 +136,7 @@ func (c PlannedChange) addressProblems(ctx context.Context) ([]inventory.Problem
 		return nil, nil
 	}
 
-	// If another App has the configured address, name that App, because the same apply may free the address.
+	// If another App has the configured address, record that App as the Holder, because the same apply may change it and so free the address.
 	problem := inventory.Problem{Err: err}
 	if holder := inUse.Holders[inventory.FixedAddress(c.Want.App.Devices)]; holder != c.Want.App.Name {
 		problem.Holder = holder

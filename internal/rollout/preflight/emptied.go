@@ -60,7 +60,7 @@ func volumeChanges(before, after []volumeMount) (all []volumeChange) {
 }
 
 // emptyVolumeProblems returns a problem for each path of a replica that has data in one volume now, and would be in an empty volume afterwards. It skips
-// Apps with rolling updates, and services, because a stack checks its own volumes.
+// Apps that form a cluster or scale out (Class.AllowsRolling). It also skips the services of a stack, because the stack checks its own volumes.
 func (c PlannedChange) emptyVolumeProblems(ctx context.Context, t plan.Task) (all []inventory.Problem, err error) {
 	if !t.Creates() || c.Want.App.IsService() || c.Plan.Class.AllowsRolling() {
 		return nil, nil
@@ -78,6 +78,7 @@ func (c PlannedChange) emptyVolumeProblems(ctx context.Context, t plan.Task) (al
 		}
 	}
 
+	// The new volumes are looked up on the node that has the old data, if there is any. t.Current is the replica's old instance.
 	node := t.Replica.Node
 	if t.Current != nil {
 		node = t.Current.Node
@@ -122,7 +123,7 @@ func (c PlannedChange) newPathProblems(ctx context.Context, old *inventory.Insta
 }
 
 // previousMounts returns the volume mounts of a replica's old instance. If the replica has no instance, it reconstructs the last mounts from the
-// history that is stored with the App's retained volumes.
+// App's retained volumes, which an earlier destroy has kept. Their history tag records which image last ran on them, and at which paths they were mounted.
 func (c PlannedChange) previousMounts(ctx context.Context, t plan.Task) (all []volumeMount, err error) {
 	if old := t.Current; old != nil {
 		for _, device := range slices.Sorted(maps.Keys(old.Mounts)) {
@@ -170,7 +171,7 @@ func (c PlannedChange) evaluateVolumeChange(ctx context.Context, change volumeCh
 				return dataloss.Unreadable, nil
 			}
 			oldReadErr = err
-			return dataloss.ContentIf(found != "" || err != nil), nil
+			return dataloss.ContentIf(found != "" || err != nil), nil // after an error, assume that there is data
 		},
 		New: func() (dataloss.Content, error) {
 			return c.contentOfVolume(ctx, change.to.tree, change.to.pathInVolume(change.instancePath))
@@ -182,6 +183,7 @@ func (c PlannedChange) evaluateVolumeChange(ctx context.Context, change volumeCh
 	return verdict, err
 }
 
+// volumeKind returns External for a volume that the user supplies with the setting `existing`, and Volume for one that the provider creates.
 func volumeKind(v renderer.Volume) dataloss.Kind {
 	if v.Existing != "" {
 		return dataloss.External

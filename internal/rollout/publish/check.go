@@ -19,9 +19,12 @@ import (
 
 // This file checks, without changing anything, whether ports can be published. It looks for conflicts with the listeners of Incus itself, with the
 // proxy devices of other instances, and with network forwards.
+//
+// A Backend is the instance that is to receive the traffic. The bindings of a port are its copies for each host address that needs a proxy device. An
+// endpoint (inventory.Forward) is the set of ports that one App has on an Incus network forward (incus.NetworkForward).
 
 // Check returns the reasons why the backends can't publish ports. It only reads, so it can't detect ports that the host's processes use. The
-// apply tests those. before is the App's current state. Its endpoints (network forwards) in before.Forwards don't count as conflicts, because
+// apply tests those. before is the App's current state. Its endpoints in before.Forwards don't count as conflicts, because
 // the apply deletes them.
 func Check(ctx context.Context, client Incus, before inventory.App, backends []Backend, ports []app.Published) ([]inventory.Problem, error) {
 	s := newServer(client)
@@ -61,12 +64,15 @@ func CheckEndpoint(ctx context.Context, client Incus, before inventory.App, e ap
 		}
 
 		p, taken := app.Published{Address: address, Protocol: port.Protocol, Listen: port.Listen, Count: 1}, takenError{}
-		if err := s.checkInstances(ctx, Backend{App: before.Name}, []app.Published{p}, inventory.IsPortDevice); !errors.As(err, &taken) {
-			if err != nil {
-				return nil, err
-			}
+		err := s.checkInstances(ctx, Backend{App: before.Name}, []app.Published{p}, inventory.IsPortDevice)
+		if err == nil {
 			continue
 		}
+		if !errors.As(err, &taken) {
+			return nil, err
+		}
+
+		// Another App publishes the port. That is a conflict only if the endpoint's address belongs to the host.
 		const noNode = "" // only a standalone server is checked
 		if local, _, err := s.hasAddress(ctx, noNode, address); err != nil || local {
 			conflict := fmt.Errorf("the endpoint can't listen on port %d of %s: %w", port.Listen, address, taken)
@@ -162,7 +168,7 @@ func conflictingServerKey(info *incus.Server, p app.Published) string {
 		value, _ := info.Config[key].(string)
 		used := app.Published{Protocol: "tcp", Listen: defaultPorts[key], Count: 1}
 		host, port, err := net.SplitHostPort(value)
-		if err != nil {
+		if err != nil { // the value has no port, so the default applies
 			host = strings.Trim(value, "[]")
 		} else if port != "" {
 			used.Listen, _ = strconv.Atoi(port)
@@ -241,6 +247,7 @@ func (s *server) checkForwards(ctx context.Context, info *incus.Server, node str
 			if !overlap(forwardedPorts(f, removedEndpoints), bindings) {
 				continue
 			}
+			// The overlap is with a binding on all addresses of the host, so it matters only if the forward is on one of those.
 			if local, _, err := s.hasAddress(ctx, node, address); err != nil || local {
 				return cmp.Or(err, refuse("the forward of network %s on %s has it. Choose another port, or free this one first", network, address))
 			}

@@ -14,6 +14,8 @@ import (
 
 // This file rolls back a major upgrade. The upgrade has only changed copies (clones) of the volumes, so the rollback deletes the new instances and
 // the clones, and starts the old instances again. It finds the instances by their role tags, so it also works in a later apply.
+//
+// The writer is the database instance that accepts writes, and the standbys replicate it. The helper is a temporary instance that upgrades the clones.
 
 // RollBack rolls back an upgrade that has failed before clients could connect to the new version. It can be called again after an error.
 func (u *Upgrade) RollBack(ctx context.Context) error {
@@ -31,7 +33,8 @@ func (u *Upgrade) RollBack(ctx context.Context) error {
 	}
 
 	for _, i := range seen.WithRole(app.OldWriter) {
-		if i.Running() && u.hasRequestedStop { // after a failed stop, the instance runs but may not serve, so force a restart
+		// After a failed stop, the instance runs but may not serve. Treat it as stopped, so that restartOldVersion restarts it.
+		if i.Running() && u.hasRequestedStop {
 			i.State = inventory.Stopped
 		}
 	}
@@ -40,7 +43,7 @@ func (u *Upgrade) RollBack(ctx context.Context) error {
 
 // rollBack runs the steps of the rollback, in the order of plan.UpgradeBack, on the instances that are tagged with a role.
 func (a *App) rollBack(ctx context.Context, seen inventory.App) error {
-	// The writer comes first. Otherwise a standby with stale data could be promoted.
+	// The writer comes first, so that it is restarted first. Otherwise a standby with stale data could become the writer.
 	old := slices.DeleteFunc(seen.WithRole(app.OldWriter, app.OldStandby), func(i *inventory.Instance) bool { return i.Unreachable() })
 	r := &rollback{App: a, seen: seen, old: old}
 	steps := map[plan.Step]func(context.Context) error{
@@ -68,7 +71,8 @@ type rollback struct {
 	deleteClonesErr error                 // set by deleteClones, and reported by clearRoles
 }
 
-// deleteUpgraded deletes the helper and the new writer. It demotes the writer first, so that the next apply doesn't finish the upgrade.
+// deleteUpgraded deletes the helper and the new writer. A new writer that is already tagged as the active instance (promoted) loses that tag
+// first. Otherwise, if the deletion fails, the next apply would finish the upgrade instead of rolling it back.
 func (r *rollback) deleteUpgraded(ctx context.Context) error {
 	for _, i := range r.seen.WithRole(app.Helper, app.NewWriter) {
 		if i.Promoted() {
@@ -102,7 +106,7 @@ func (r *rollback) deleteClones(ctx context.Context) error {
 }
 
 // restartOldVersion brings all old instances back into service if the upgrade has begun to stop any of them. If the writer fails to start, it leaves
-// the standbys stopped, so that none of them is promoted with stale data.
+// the standbys stopped, so that none of them becomes the writer with stale data.
 func (r *rollback) restartOldVersion(ctx context.Context) error {
 	wasAskedToStop := func(i *inventory.Instance) bool {
 		ranSinceSuspension, mayBeStopping := i.WasSuspended(), i.Config[app.KeyStopping] != ""
@@ -153,12 +157,13 @@ func (r *rollback) restart(ctx context.Context, i *inventory.Instance) (*invento
 	}
 	r.Router.Announce(ctx) // give dependent Apps its address
 	if i.Tags.Upgrade == app.OldWriter {
-		err = r.Router.Point(ctx, restarted)
+		err = r.Router.Point(ctx, restarted) // send the clients to it
 	}
 	return restarted, err
 }
 
-// finishStop stops an instance that the upgrade already asked to shut down. Otherwise it could pass its health check and then stop.
+// finishStop stops an instance that the upgrade already asked to shut down. Otherwise it could pass its health check and then stop. If Incus
+// fails to stop it for a reason that is not temporary, finishStop only logs that, and leaves the verdict to the health check.
 func (r *rollback) finishStop(ctx context.Context, i *inventory.Instance) error {
 	if i.Config[app.KeyStopping] == "" {
 		return nil

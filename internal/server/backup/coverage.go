@@ -137,7 +137,7 @@ func (c coverage) folderItem(raw incus.Instance, source string) Item {
 	config := app.BackupOf(raw.Config)
 	folder := config.FolderOf(source) // the entry of backup.folders that contains source
 	source = path.Clean(source)
-	// A stack can keep its volumes in shared storage, as subfolders of tag.Shared. backup.exclude refers to such a volume by the subfolder's name.
+	// A stack can keep its volumes in shared storage, as subfolders of config.SharedFolder. backup.exclude refers to such a volume by the subfolder's name.
 	if config.IsShared(source) {
 		source = strings.TrimPrefix(source, config.SharedFolder+"/")
 	}
@@ -169,7 +169,8 @@ func (c coverage) volumeItem(raw incus.Instance, pool, name string) Item {
 
 	identity := c.volumes[at].Identity()
 	config := app.BackupOf(raw.Config)
-	if isCluster := config.Source != nil; isCluster { // the backup of a cluster belongs to no particular replica
+	// An App whose replicas form a cluster, such as PostgreSQL, is backed up from any one of them. AsSeed therefore removes the replica from the identity.
+	if isCluster := config.Source != nil; isCluster {
 		identity = AsSeed(identity)
 	}
 

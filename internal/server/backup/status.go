@@ -11,7 +11,7 @@ import (
 )
 
 // This file stores the results of backups, restore drills (test restores) and other tasks on the agent's instance, and derives the warnings that a
-// plan shows from them.
+// plan shows from them. An owner is the stack or App that a backup belongs to.
 
 // These are the prefixes of the configuration keys that hold a Status. Unlike the provider's tags, these keys are inherited by the instance that
 // replaces an agent.
@@ -91,7 +91,7 @@ func (s *Status) RecordFailure(id string) {
 	s.Failed = s.Failed[max(0, len(s.Failed)-maxFailed):]
 }
 
-// readStatuses returns the statuses whose keys start with prefix, keyed by the rest of the key. It skips statuses of other repositories.
+// readStatuses returns the statuses whose keys start with prefix, keyed by the rest of the key. It skips invalid statuses, and those of other repositories.
 func (a Agent) readStatuses(prefix string) map[string]Status {
 	all := map[string]Status{}
 	for key, text := range a.Config {
@@ -205,8 +205,8 @@ func (all Agents) failureWarnings(owner string, now time.Time) app.Warnings {
 
 	a, err := all.On(node) // if no agent runs there, err becomes the warning
 	since := status.LastSuccess
-	// Without a successful backup, count from the agent's creation or its latest run, whichever is later. A run that had seen the owner would have
-	// left a status, so an owner without a status is newer than that run.
+	// A backup is overdue relative to the last successful one. If there is none, count from the agent's creation or its latest run, whichever is later. A
+	// run that had seen the owner would have left a status, so an owner without a status is newer than that run, and has missed no backup before it.
 	if since.IsZero() {
 		since = a.CreatedAt
 		if began := a.Statuses()[WholeRun].Began; began.After(since) {

@@ -39,7 +39,7 @@ func (f Finder) KeptOf(ctx context.Context, i *inventory.Instance, name string) 
 	}
 
 	nameInRegistry.Reference = k.Digest
-	config, _ := f.Registry.Config(ctx, nameInRegistry, f.Architectures...)
+	config, _ := f.Registry.Config(ctx, nameInRegistry, f.Architectures...) // after an error, the image is kept without its configuration
 	k.Config = app.PackImageConfig(config)
 	return k
 }

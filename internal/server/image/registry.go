@@ -17,6 +17,9 @@ import (
 
 // This file reads the configuration of a container image (entrypoint, health check, ports and volumes) from its registry, and makes sure that the
 // configuration belongs to the image that the Incus server has.
+//
+// A digest identifies an image in its registry, and a fingerprint identifies it in Incus. An image is pinned if the caller demands a particular
+// fingerprint (PinnedFingerprint), whatever the image's tag points to now.
 
 var errOtherImage = errors.New("the name now refers to another image than the one that the server has")
 
@@ -59,7 +62,7 @@ func (s *lookup) readRegistry(ctx context.Context) {
 	}
 }
 
-// recordedDigest returns the digest of the pinned image from the tags of an existing instance, or "" if no instance has recorded it.
+// recordedDigest returns the digest of the pinned image from the metadata of an existing instance, or "" if no instance has recorded it.
 func (s *lookup) recordedDigest() string {
 	for _, i := range s.Seen.Instances() {
 		if digest := i.Config[app.KeyDigest]; digest != "" && s.PinnedFingerprint != "" && i.Tags.Image == s.PinnedFingerprint {
@@ -69,7 +72,7 @@ func (s *lookup) recordedDigest() string {
 	return ""
 }
 
-// recordedConfig returns the configuration of the image from the tags of an existing instance, or nil if no instance has recorded it.
+// recordedConfig returns the configuration of the image from the metadata of an existing instance, or nil if no instance has recorded it.
 func (s *lookup) recordedConfig() *app.ImageConfig {
 	for _, i := range s.Seen.Instances() {
 		if config := app.UnpackImageConfig(i.Config[app.KeyImageConfig]); config != nil && config.Digest == s.image.Digest {

@@ -41,8 +41,8 @@ func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool
 	ctx, stop := context.WithTimeout(ctx, retry.OutputTimeout)
 	defer stop()
 	output, err := read(ctx, instance)
-	// An empty console may only be temporary: each automatic restart empties it. For a moment after a stop, so does the LXC hook that ends the
-	// redirection of the console into the log volume.
+	// The console may be empty only for a moment, so try again in two cases. If Incus restarts the container automatically, each restart empties the
+	// console. If the container has just stopped, the console is briefly empty while an LXC hook ends its redirection into the log volume.
 	mayAppearLater := func() bool {
 		raw, _, err := c.Incus.GetInstance(ctx, instance)
 		return err == nil && (!raw.Running() || app.IsTrue(raw.ExpandedConfig[renderer.RestartKey]))
@@ -53,7 +53,7 @@ func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool
 	}
 
 	// Prefer the log if it includes the console's text. The console only has the output since it was last read, but the log may be incomplete if its
-	// disk was full. Also prefer it if the console only announces a delay before the next restart.
+	// disk was full. Also prefer the log if the console only announces a delay before the next restart.
 	logged, logErr := c.readLog(ctx, instance, latestRun)
 	if strings.Contains(logged, output) || launcher.IsOnlyPause(output) {
 		output = cmp.Or(logged, output)

@@ -13,8 +13,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// This file reads the endpoints of an App. An endpoint is a stable address for clients, implemented as an Incus network forward (one target) or load
-// balancer (several targets). Several Apps can share the address; listener.go describes the shared object.
+// This file reads the endpoints of an App. An endpoint is a stable address for clients. Two types describe it:
+//   - A Listener is the Incus object on that address: a network forward (one target) or a load balancer (several targets). Several Apps can share it.
+//   - A Forward is the endpoint of one App, that is, its part of a Listener. Despite its name, the type is used for load balancers too.
 
 // Forward is an App's endpoint as read from the server: the ports of a network forward or load balancer that belong to the App.
 type Forward struct {
@@ -30,7 +31,7 @@ type Forward struct {
 // Listener returns the ID of the network forward or load balancer that implements the endpoint.
 func (f Forward) Listener() ListenerID { return ListenerID{f.Network, f.ListenAddress, f.Balanced} }
 
-// Serves reports whether the endpoint has the right targets. A forward must point to one running replica, and a load balancer to all of them.
+// Serves reports whether the endpoint has the right targets. A network forward must point to one running replica, and a load balancer to all of them.
 func (f Forward) Serves(a App) bool {
 	reached, missed := false, false
 	for _, r := range a.Replicas {
@@ -70,10 +71,10 @@ func (a App) mayUseOVN() bool {
 	return !running
 }
 
-// endpoints lists the endpoints of the App name on a network. It looks for load balancers only if the App has no forward, because an App never has
-// both kinds on one network.
+// endpoints lists the endpoints of the App name on a network. It looks for load balancers only if the App has no network forward, because an App
+// never has both kinds on one network.
 func (r Reader) endpoints(ctx context.Context, network, name string, mayUseOVN bool) ([]Forward, error) {
-	all, err := r.forwards(ctx, network)
+	all, err := r.networkForwards(ctx, network)
 	owner := r.Owner(name)
 	if err == nil && mayUseOVN && !slices.ContainsFunc(all, func(l Listener) bool { return l.Has(owner) }) {
 		all, err = r.loadBalancers(ctx, network)
@@ -98,7 +99,7 @@ func (r Reader) endpoints(ctx context.Context, network, name string, mayUseOVN b
 	return ours, nil
 }
 
-func (r Reader) forwards(ctx context.Context, network string) (all []Listener, err error) {
+func (r Reader) networkForwards(ctx context.Context, network string) (all []Listener, err error) {
 	list, err := r.Incus.GetNetworkForwards(ctx, network)
 	for _, raw := range list {
 		all = append(all, OfForward(network, raw))
@@ -114,7 +115,8 @@ func (r Reader) loadBalancers(ctx context.Context, network string) (all []Listen
 	return all, err
 }
 
-// Forward returns the part of the listener that belongs to an App, without the rules for instances that are being drained.
+// Forward returns the part of the listener that belongs to an App. Each rule of a listener sends one port to its targets. The rules for instances that
+// are being drained are left out.
 func (l Listener) Forward(owner Owner) Forward {
 	f := Forward{Network: l.Network, ListenAddress: l.Address, Balanced: l.Balanced}
 	var common []string // the addresses that are targets of every rule so far
@@ -130,8 +132,9 @@ func (l Listener) Forward(owner Owner) Forward {
 		}
 		if n == 0 {
 			common = addresses
+		} else { // intersect
+			common = slices.DeleteFunc(common, func(address string) bool { return !slices.Contains(addresses, address) })
 		}
-		common = slices.DeleteFunc(common, func(address string) bool { return n > 0 && !slices.Contains(addresses, address) })
 	}
 
 	if l.Balanced {

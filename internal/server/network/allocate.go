@@ -45,7 +45,8 @@ func (v stackView) allocate(ctx context.Context, current bridgeState, members La
 	}
 
 	// In a subnet that the user chose, start in the upper half, because users pick low addresses when they add an ipv4_address later. The exception is
-	// a bridge with names reserved for future replicas: its lower half is already excluded from DHCP for them.
+	// a bridge with names reserved for future replicas: its lower half is already excluded from DHCP for them. Bridge.Gateway is set only if the user
+	// chose the subnet.
 	prefersUpperHalf := members[0].Bridge.Gateway.IsValid() && !slices.ContainsFunc(members, func(m Member) bool { return len(m.ReservedNames) > 0 })
 	if prefersUpperHalf {
 		a.searchAfter = middleOf(gatewayOf(current.Network))
@@ -112,6 +113,7 @@ func (a *allocator) assignSlots(members Layout) map[string]Slot {
 			if len(addresses) == 0 {
 				addresses = a.initialAddresses(m, name)
 			}
+			// A spare address lets the replica's new instance run alongside the old one.
 			if m.HasSpareAddress && len(addresses) == 1 {
 				addresses = append(addresses, a.spareAddress(name, addresses[0]))
 			}
@@ -128,7 +130,7 @@ func (a *allocator) assignSlots(members Layout) map[string]Slot {
 }
 
 // keepsVacantSlot reports whether to keep a slot whose replica is gone. A global service (one replica per node) keeps the slot of every node in the
-// cluster, because otherwise draining a node would restart dnsmasq on all nodes.
+// cluster. The slots are part of the bridge's DNS configuration, so otherwise draining a node would restart dnsmasq on all nodes.
 func (a *allocator) keepsVacantSlot(members Layout, name string, previous Slot) bool {
 	isGlobal := slices.ContainsFunc(members, func(m Member) bool { return m.App == previous.App && m.PerNode })
 	// The replica of a global service is named APP-NODE. The argument false means that the App is not a single replica, which would be named APP.

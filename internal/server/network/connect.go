@@ -90,7 +90,8 @@ func (n Network) Matches(ctx context.Context, server Incus, l Layout) (bool, err
 
 // Peers returns the other stacks that share a Compose network with this stack, either now or once the layout is applied.
 func (n Network) Peers(ctx context.Context, server Incus, l Layout) (stacks []string, err error) {
-	v, err := n.readView(ctx, server, l, viewOptions{purpose: toChangeAll}) // writes nothing, but also finds bridges that the roster lacks
+	// Nothing is changed here. The purpose toChangeAll only makes readView look for the bridges that the roster lacks.
+	v, err := n.readView(ctx, server, l, viewOptions{purpose: toChangeAll})
 	others := v.desiredRoster.where(func(e rosterEntry) bool { return e.Stack != n.Owner }).bridges()
 	for _, s := range slices.Concat(v.existingBridges, v.desiredBridges) {
 		for _, peer := range s.peers(others) {
@@ -277,7 +278,7 @@ func (v stackView) writeRules(ctx context.Context, s bridgeState) error {
 }
 
 // aclEdit returns a function that updates the peer rules and the anti-spoofing rule in a bridge's own ACL. An ACL from an earlier release has no
-// anti-spoofing rule, and gets one only if addAntiSpoofing is set.
+// anti-spoofing rule (which blocks packets with a forged source address), and gets one only if addAntiSpoofing is set.
 func (v stackView) aclEdit(s bridgeState, addAntiSpoofing bool) func(*incus.NetworkACL) {
 	return func(acl *incus.NetworkACL) {
 		s.allowPeers(v.neighboursOf(s, nil).peers)(acl) // nil, because only the peers are needed, and not the hub
@@ -316,6 +317,7 @@ func (v stackView) deleteACLIfOrphaned(ctx context.Context, name string) error {
 	if err != nil || !v.isOrphanedACL(*acl) {
 		return err
 	}
+	// ErrExists means that the network of this name is not the stack's. It then stays, and only the ACL is deleted.
 	if err := v.deleteIncomplete(ctx, v.server, name); err != nil && !errors.Is(err, inventory.ErrExists) {
 		return err
 	}

@@ -172,7 +172,7 @@ func (f firewall) upstreamRules(ctx context.Context, name, network string, upstr
 //   - rules for peers and tunnels, which allowPeers maintains
 func (f firewall) ingressRules(ctx context.Context, present []incus.NetworkACLRule) ([]incus.NetworkACLRule, error) {
 	all := []incus.NetworkACLRule{{Description: "the stack and the server", Source: subnetOf(f.Network)}}
-	pending := slices.Clone(present)
+	candidates := slices.Clone(present) // the rules from which the second loop picks those to keep
 
 	// Collect the upstream rules of client Apps, and add the rules for published ports.
 	for _, raw := range f.instances.Instances {
@@ -182,7 +182,7 @@ func (f firewall) ingressRules(ctx context.Context, present []incus.NetworkACLRu
 			if err != nil {
 				return nil, err
 			}
-			pending = append(pending, found...)
+			candidates = append(candidates, found...)
 		}
 		if !f.protectsInstance(raw) {
 			continue
@@ -198,7 +198,7 @@ func (f firewall) ingressRules(ctx context.Context, present []incus.NetworkACLRu
 	}
 
 	// Keep the peer and tunnel rules, and point each upstream rule at the current addresses of its service.
-	for _, rule := range pending {
+	for _, rule := range candidates {
 		var client, service string
 		if isPeerOrTunnelRule(rule) {
 			all = append(all, rule)
@@ -210,7 +210,8 @@ func (f firewall) ingressRules(ctx context.Context, present []incus.NetworkACLRu
 		}
 	}
 
-	// The rules for an offline instance can't be computed, so keep all stored rules. Rules that were only just added have no action yet.
+	// The rules for an offline instance can't be computed, so keep all rules that the server has stored. present also holds the rules
+	// that the caller has only just added. Those have no action yet, and the loop above has dealt with them.
 	if f.mayHaveOfflineInstance() {
 		all = append(all, slices.DeleteFunc(slices.Clone(present), func(rule incus.NetworkACLRule) bool { return rule.Action == "" })...)
 	}
@@ -325,6 +326,7 @@ func Admit(ctx context.Context, server Incus, instances inventory.Project, proje
 		if err != nil {
 			return err
 		}
+		// Replace all of the App's rules. ingressRules adds those again that one of its instances still needs.
 		appRulePrefix := fmt.Sprintf(upstreamRule, name, "") // matches the App's rules for any upstream
 		err = f.update(ctx, func(acl *incus.NetworkACL) {
 			acl.Ingress = append(slices.DeleteFunc(acl.Ingress, func(rule incus.NetworkACLRule) bool {

@@ -120,8 +120,8 @@ func (r roster) where(matches func(rosterEntry) bool) roster {
 	return found
 }
 
-// encode returns the value for keyRoster, or "" if the project needs no roster. It leaves out legacy bridges without a hub, because an earlier
-// release may still change them without updating the roster.
+// encode returns the value for keyRoster. It leaves out legacy bridges without a hub, because an earlier release may still change them without
+// updating the roster. If only empty entries remain, the project needs no roster, and encode returns "".
 func (r roster) encode() string {
 	kept := r.where(func(e rosterEntry) bool { return !e.isLegacy || len(e.HubNetworks) > 0 })
 	if len(kept.where(func(e rosterEntry) bool { return e.Stack != "" })) == 0 {
@@ -156,7 +156,8 @@ func readRoster(ctx context.Context, server Incus, project string) (roster, erro
 	return r, nil
 }
 
-// write replaces the stored roster with r. The profile gets a network device on each hub, so that Incus shows the hub as in use and refuses to delete it.
+// write replaces the stored roster with r. stored is the result of readRoster, and so is nil if the profile doesn't exist. The profile gets a network
+// device on each hub, so that Incus shows the hub as in use and refuses to delete it.
 func (r roster) write(ctx context.Context, server Incus, project string, stored roster) (err error) {
 	profile := incus.Profile{
 		Name: rosterName(project), Description: "homelabops: the bridges of stacks, and their shared networks. Give it to no instance.",

@@ -9,8 +9,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// This file decides which replicas move to another cluster node: away from a node that the user has marked as drained, or to an emptier node to even
+// This file decides which replicas move to another Incus node: away from a node that the user has marked as drained, or to an emptier node to even
 // out the distribution. A replica moves by getting a new instance on the other node.
+//
+// Replica.Offline is a text that says which node of the replica's instances is unavailable, or "" if all are available.
 
 // StaysOnDrained is the title of the warning about a replica that can't leave a drained node.
 const StaysOnDrained = "Stays on a drained node"
@@ -26,7 +28,7 @@ func (r Request) replicasToMove(observed inventory.App, class app.Class, exclusi
 	var movable []*inventory.Instance
 	for _, replica := range r.ReplicaList() {
 		current := observed.Replicas[replica.Key]
-		if current == nil || current.Active == nil || len(observed.Nodes) == 0 { // seen.Nodes is empty on a standalone server
+		if current == nil || current.Active == nil || len(observed.Nodes) == 0 { // observed.Nodes is empty on a standalone server
 			continue
 		}
 		instance := current.Active
@@ -42,7 +44,8 @@ func (r Request) replicasToMove(observed inventory.App, class app.Class, exclusi
 			// The active instance's node is online, but another instance of the replica is on an offline node. The move has to wait for that node.
 		case isDrained:
 			reasons[replica.Key] = "node " + instance.Node + " is drained"
-		case why == "" && class != app.ExclusiveHolder && current.Offline == "": // an ExclusiveHolder is not rebalanced, as a move would stop it
+		case why == "" && class != app.ExclusiveHolder && current.Offline == "":
+			// An ExclusiveHolder is not rebalanced: its old and new instances can't overlap, so a move would stop it.
 			movable = append(movable, instance)
 		}
 	}
@@ -69,7 +72,7 @@ func rebalance(movable []*inventory.Instance, counts map[string]int, isCluster b
 	}
 
 	for _, i := range movable {
-		drainedAtCreation := i.Avoids
+		drainedAtCreation := i.Avoids // node names; the list may also have the special entry app.AnyNode, which is used below
 		if back := emptierNode(i, counts, drainedAtCreation); back != "" {
 			move(i, back, "node "+back+" is no longer drained")
 		}

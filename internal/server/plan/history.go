@@ -73,7 +73,7 @@ type History struct {
 // SharedFolder is the last known location of a volume in shared storage. Its JSON names are part of app.Format.
 type SharedFolder struct {
 	Path         string   `json:"path"`
-	Mark         string   `json:"mark"`            // identifies the owner of the folder's data
+	Mark         string   `json:"mark"`            // the mark that the stack has written into the folder, which identifies the data's owner
 	DockerName   string   `json:"named,omitempty"` // the name of the volume in Docker
 	EarlierPaths []string `json:"left,omitempty"`  // the volume's earlier folders, which may have no mark
 }
@@ -121,7 +121,7 @@ func (h History) OwnBuild(service string) (Build, bool) {
 	return h.findBuild(func(b Build) bool { return b.Service == service })
 }
 
-// FollowedBuild returns the build that a service with this image name succeeds. That is normally the service's own build. Because a service may have
+// FollowedBuild returns the predecessor of a service with this image name. That is normally the service's own last build. Because a service may have
 // been renamed, it uses the first of these that exists:
 //  1. The own build, if it has the same image name and was not removed.
 //  2. Another service's build that has the same image name and was not removed.
@@ -167,8 +167,8 @@ func (h History) WithTried(candidate *inventory.Instance) History {
 }
 
 // LastBuildOnData returns the build that last ran on the data of a service that is about to start with image. tried reports whether the build comes
-// from History.Tried, and known whether any build was found. A tried build counts only if it has the same image name, because a different name means
-// that the user is correcting the failed creation.
+// from History.Tried, and known whether any build was found. The result of FollowedBuild wins if it has the same image name. Otherwise a tried build
+// wins, but only if it has the same image name, because a different name means that the user is correcting the failed creation.
 func (h History) LastBuildOnData(service, image string) (last Build, tried, known bool) {
 	last, known = h.FollowedBuild(service, image)
 	if last.Image == image {

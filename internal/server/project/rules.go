@@ -101,8 +101,8 @@ func (r Rules) CheckImageServer(server string) error {
 }
 
 // CheckDownloadedImages returns an error if the server may refuse to create instances from an image that it has already downloaded. Such an image has
-// an empty server name, which Incus 7.0.1 and 7.3 to 7.5.1 compare with the allowed image servers. Incus 7.0.2 does not. That fix has no API
-// extension of its own, so 7.0.2 is recognized by its newest extension on a server that is not a later monthly release.
+// an empty server name. Incus 7.0.1 and 7.3 to 7.5.1 look for that name in the list of allowed image servers, and so reject the image. Incus 7.0.2 has
+// fixed this. The fix has no API extension of its own, so 7.0.2 is recognized by its newest extension on a server that is not a later monthly release.
 func (r Rules) CheckDownloadedImages(server *incus.Server) error {
 	isFixed := server.HasExtension(incus.RecommendedExtension) && !server.IsPastLTS()
 	const serverOfDownloadedImage = ""

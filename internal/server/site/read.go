@@ -37,7 +37,8 @@ func Read(ctx context.Context, server Incus, want plan.Request, p plan.Plan, cur
 
 	a := want.App
 	creates := p.Has(plan.Create, plan.Replace)
-	needsBootKeys := p.Has(plan.Create, plan.Replace, plan.Update, plan.Start)
+	needsBootKeys := p.Has(plan.Create, plan.Replace, plan.Update, plan.Start) // these actions write an instance's boot.* config keys
+	// The resources are the App's profiles, its network and its storage pools.
 	s.NeedsResources = creates || want.Endpoint != nil || len(a.Volumes)+len(a.Ports) > 0
 	s.KnownPools = current.MountedPools()
 	if !needsBootKeys && !s.NeedsResources {

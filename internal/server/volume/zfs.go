@@ -24,7 +24,8 @@ func (s *Store) restoresOnlyLatest(ctx context.Context, pool string) (bool, erro
 	return err == nil && fleet.Pool{Driver: p.Driver}.RestoresOnlyLatest(), err
 }
 
-// CheckExisting warns about each volume configured with `existing` whose rollback could be blocked by a later snapshot.
+// CheckExisting warns about each volume configured with `existing` whose rollback could be blocked by a later snapshot. Such a volume belongs to the
+// user, so the provider never replaces it with a clone.
 func (s *Set) CheckExisting() []inventory.Problem {
 	var all []inventory.Problem
 	for _, v := range s.Unshared() {
@@ -45,7 +46,7 @@ func spareSettings(volume string, config map[string]string) incus.StorageVolumeP
 	maps.DeleteFunc(config, func(key, _ string) bool { return app.IsReservedKey(key) || key == "snapshots.schedule" })
 	limitsOnlyFiles := config["size"] != "" && config[refQuotaKey] == "true" && config["block.filesystem"] == "" // a ZFS refquota on a file system
 	if limitsOnlyFiles {
-		config["size"] = unlimited // the volume may be full
+		config["size"] = unlimited // the volume may be full, so its copy may not fit into the same limit
 	}
 	config[spareKey] = volume // this also keeps config from being empty, in which case a copy would inherit the source's tags
 	return incus.StorageVolumePut{Description: "volume " + volume + " before a rollback", Config: config}
@@ -100,7 +101,8 @@ func (s *Store) blockingSnapshots(ctx context.Context, place inventory.Location,
 	return later, nil
 }
 
-// blockedError explains how to unblock the restore of a volume that can't be replaced. later is empty if Incus doesn't list the blocking snapshots.
+// blockedError explains how to unblock the restore of a volume that can't be replaced. later is empty if Incus doesn't list the blocking snapshots,
+// because another tool has taken them directly in ZFS.
 func blockedError(pool, volume string, later []string) error {
 	what := "another tool has taken a later one (see `zfs list -t snapshot`). Delete it and apply again"
 	if len(later) > 0 {

@@ -52,7 +52,8 @@ func (r *reader) convertServices() ([]Service, error) {
 		for _, other := range slices.Sorted(slices.Values(startsAfter[name])) {
 			add(other)
 			s.App.Upstreams[slug(other)] = renderer.Upstream{App: byName[other].App.Name}
-			// Unless there is a reason to wait until other is healthy, list it in s.Loose: it may only become healthy once s runs.
+			// s.Loose lists the services that start before s, but whose health s doesn't wait for, because they may only become healthy once s runs.
+			// s does wait if it asks to or shares other's network, if other is a database, or if either is a job that must run to its end (MustEnd).
 			isAwaited := r.project.Services[name].DependsOn[other].Condition == types.ServiceConditionHealthy
 			isAwaited = isAwaited || slices.Contains(r.networkPeers(name), other) // a shared network must exist before the service can start
 			if upstream := byName[other]; !isAwaited && !upstream.Database && upstream.Ends != app.MustEnd && s.Ends != app.MustEnd {
@@ -61,7 +62,8 @@ func (r *reader) convertServices() ([]Service, error) {
 		}
 
 		s.Reaches, s.Containers = r.servicesUsedBy(s, byName), r.containerNames(s, byName)
-		// A dependent restarts after its dependency is updated if depends_on has restart: true, or if it shares that service's network.
+		// A dependent restarts after its dependency is updated if depends_on has restart: true, or if it shares that service's network. Followed marks
+		// such a dependency, and Follows a dependent with restart: true. Network.Lends is set if other services share this one's network.
 		s.Followed = slices.ContainsFunc(names, func(other string) bool { return r.project.Services[other].DependsOn[name].Restart })
 		s.Followed = s.Followed || s.App.Container.Options.Network.Lends != ""
 		s.Follows = slices.ContainsFunc(names, func(other string) bool { return r.project.Services[name].DependsOn[other].Restart })

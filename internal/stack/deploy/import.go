@@ -33,6 +33,8 @@ import (
 
 // This file fills new volumes with existing data (import_from and adopt_folders). The copy runs in a toolbox, a temporary container that mounts the volume
 // and the source. import_stopped.go handles the imports that must wait until the services have stopped.
+//
+// To adopt a folder means to replace a bind mount of that server folder with a volume that holds a copy of its files.
 
 // Import describes data to copy into a new volume.
 type Import struct {
@@ -80,6 +82,7 @@ func (s Stack) ImportAll(ctx context.Context, e *rollout.Engine) (warnings app.W
 	}
 
 	volumes := slices.SortedFunc(maps.Values(partials), func(a, b volume.Partial) int { return cmp.Compare(a.FinalName, b.FinalName) })
+	// FillAll creates the volumes, calls the function, and gives them their final names only if it succeeds.
 	err = e.Volumes(nil).FillAll(ctx, volumes, func() error {
 		for _, imp := range s.Imports {
 			if imp.WaitsForStop {
@@ -213,8 +216,9 @@ func (c *importJob) run(ctx context.Context, tools *toolbox.Toolbox) error {
 	return c.checkNeeds(ctx, tools)
 }
 
-// clearTarget empties the target folder, unless the volume is known to be new. The folder may contain files from the image or from an earlier attempt, or
-// files that were hidden under another volume in Docker.
+// clearTarget empties the target folder in the two cases in which it may already contain files:
+//   - With WaitsForStop, the volume was created earlier, and may have files from the image or from an earlier attempt.
+//   - With Subfolder, the import of the whole volume may have brought files there that were hidden under another volume in Docker.
 func (i Import) clearTarget(ctx context.Context, tools *toolbox.Toolbox) error {
 	if !i.WaitsForStop && i.Subfolder == "" {
 		return nil

@@ -17,7 +17,7 @@ import (
 func Config(services []Service, exposedByDefault bool) (string, error) {
 	all := mergedConfig{root: &node{schema: options()}, owners: map[string]string{}}
 	var errs []error
-	hasUnknownPort := false // an image has yet to be read; any other error takes precedence
+	hasUnknownPort := false // a service's port comes from an image that has not been read yet; any other error takes precedence
 	for _, s := range services {
 		for _, err := range all.add(s, exposedByDefault) {
 			if errors.Is(err, ErrUnknownPort) {
@@ -44,7 +44,8 @@ func Config(services []Service, exposedByDefault bool) (string, error) {
 // String describes the service for messages.
 func (s Service) String() string { return fmt.Sprintf("service %q of stack %q", s.Name, s.Stack) }
 
-// mergedConfig combines the configurations of several services. A "part" of it is one of Traefik's routers, middlewares or services.
+// mergedConfig combines the configurations of several services. A "part" of it is one of Traefik's routers, middlewares or services. A
+// Traefik service is the set of servers behind a router, whereas the type Service is a Compose service.
 type mergedConfig struct {
 	root           *node
 	owners         map[string]string // the Compose service that defines each part, keyed by a path such as "http.routers.web"

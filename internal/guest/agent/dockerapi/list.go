@@ -85,7 +85,8 @@ func (list *containerList) carryOver(previous *containerList, now time.Time, cau
 			e.lastLockedAt = now
 		}
 
-		// An apply can release its lock before the instance that it has started has passed its own first health check. Keep the entry until then.
+		// An apply can release its lock before the instance that it has started has passed its own first health check. Keep the entry until then. An
+		// instance counts as started by the apply if it started before the lock was last seen.
 		awaitsCheck := list.entries[id].health == container.Starting && list.entries[id].started.Before(e.lastLockedAt)
 		if cause == causeUpdate || cause == causeNodeUnreachable || awaitsCheck {
 			if list.entries[id].hasClosedAddress() { // the update has hidden the container's address, so the old entry must not reveal it
@@ -99,7 +100,7 @@ func (list *containerList) carryOver(previous *containerList, now time.Time, cau
 
 // assumedPrevious returns a substitute for the previous list, for use in the agent's first poll. It assumes that every container was serving, because
 // an update in progress may have stopped a service whose labels define Traefik middlewares that other routes need. The entries are closed (given an
-// unreachable address), because their addresses may belong to another version by now.
+// unreachable address), because their real addresses may lead to an untested new version by now.
 func (list *containerList) assumedPrevious() *containerList {
 	before := &containerList{entries: map[string]entry{}}
 	for id, e := range list.entries {

@@ -94,7 +94,7 @@ func (m *Monitor) Command(ctx context.Context, args []string, output io.Writer) 
 	case GreetedCommand:
 		return m.awaitGreetings(ctx)
 	case "serve":
-		m.Greet(ctx)
+		m.Greet(ctx) // sends a test message, called a greeting, to each new receiver
 		for {
 			m.Round(ctx)
 			if m.Clock.Sleep(ctx, PollInterval) != nil {
@@ -110,7 +110,7 @@ func (m *Monitor) Round(ctx context.Context) {
 	pollCtx, stop := context.WithTimeout(ctx, pollTimeout)
 	defer stop()
 	result := m.poll(pollCtx)
-	if pollCtx.Err() != nil {
+	if pollCtx.Err() != nil { // the poll is incomplete, so an alert that it lacks must not count as ended
 		result.unknownScopes[scopeEverything] = true
 	}
 	if ctx.Err() != nil || m.state == nil { // without the stored state, the monitor would repeat reports that it has already sent
@@ -141,7 +141,8 @@ func (m *Monitor) loadState(self incus.Instance) {
 	m.savedState = self.Config[stateKey]
 	m.state = AlertStateOf(self.Config)
 
-	// Drop the outboxes of receivers that are no longer configured.
+	// Each receiver has an outbox with its pending reports, keyed by the argument that configures it, such as "notify_url". Drop the outboxes of
+	// receivers that are no longer configured.
 	maps.DeleteFunc(m.state.Outboxes, func(argument string, _ *Outbox) bool {
 		return !slices.ContainsFunc(m.receivers, func(to receiver) bool { return to.argument() == argument })
 	})
@@ -156,8 +157,9 @@ func (m *Monitor) loadState(self incus.Instance) {
 		}
 	}
 
-	// m.NewURLs names the receivers whose URL differs from the previous monitor's. Forget everything about the old URL except the pending reports. To
-	// do so only once, and not after each restart, record this monitor instance in the outbox, by the fingerprint of its certificate.
+	// m.NewURLs names the receivers whose URL differs from the previous monitor's. An outbox also records whether its URL was tested, why it fails, and
+	// its IP addresses. None of that holds for the new URL, so keep only the pending reports. To do so only once, and not after each restart, record this
+	// monitor instance in the outbox, by the fingerprint of its certificate.
 	for _, argument := range m.NewURLs {
 		if box := m.state.outbox(argument); box.FirstUsedBy != m.Settings.Certificate {
 			*box = Outbox{Reports: box.Reports, FirstUsedBy: m.Settings.Certificate}

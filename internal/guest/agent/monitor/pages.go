@@ -48,7 +48,8 @@ func (m *Monitor) probePages(ctx context.Context, p project) {
 		for _, i := range instancesWithPages(apps) {
 			state := previous[i.Name]
 			if record := i.Config[app.KeyPages]; state == nil || state.recordedTag != record {
-				state = newPageState(i, m.state.Open[subjectOf(i)].Port)
+				reportedPort := m.state.Open[subjectOf(i)].Port // the port in the instance's open alert, or 0
+				state = newPageState(i, reportedPort)
 			}
 			m.pages[i.Name] = state
 		}
@@ -135,7 +136,8 @@ func (m *Monitor) startProbe(ctx context.Context, i *inventory.Instance, state *
 		return false
 	}
 
-	// Skip the non-working pages of a new instance, because it may still be processing the apply's first request.
+	// The baseline holds the responses with which the new ones are compared. On a new instance, skip the pages that don't work in the baseline, because
+	// the instance may still be processing the request that the apply has sent for them.
 	var toProbe page.Pages
 	isNew := m.Clock.Now().Sub(i.Created) < pageInterval
 	for _, p := range state.baseline {
@@ -158,6 +160,7 @@ func (m *Monitor) collectProbe(ctx context.Context, p project, i *inventory.Inst
 		}
 	}
 
+	// Package verdict compares the responses with the baseline. A backend is another stack or App to which this instance forwards requests.
 	evidence := state.evidence(responses)
 	evidence.DownBackends = state.downBackends(p, i, evidence, m.Clock.Now())
 	found := verdict.Of(evidence)

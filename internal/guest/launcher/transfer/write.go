@@ -100,11 +100,11 @@ func (w *writer) create(path string, h *tar.Header, content io.Reader) (err erro
 	switch h.Typeflag {
 	case tar.TypeDir:
 		err = w.makeFolder(filepath.Clean(h.Name))
-		w.folders[filepath.Clean(h.Name)] = h
+		w.folders[filepath.Clean(h.Name)] = h // finish sets the folder's metadata
 		return err
 	case tar.TypeLink:
 		first, err := w.preparePath(h.Linkname)
-		if err != nil || first == path {
+		if err != nil || first == path { // a hard link to itself needs no work
 			return err
 		}
 		return os.Link(first, path)
@@ -158,7 +158,7 @@ func (w *writer) setMetadata(path string, h *tar.Header) error {
 			continue
 		}
 		err := unix.Lsetxattr(path, name, []byte(value), 0)
-		if isUnmappedIDError(err) {
+		if isUnmappedIDError(err) { // the attribute, such as an ACL, names an ID outside the container's range, so it is left out and counted
 			w.recordUnmapped(h.Name)
 		} else if err != nil {
 			return fmt.Errorf("could not set the attribute %q: %w", name, err)
