@@ -17,7 +17,8 @@ import (
 // forwarded to another instance.
 const KeyPorts = TagPrefix + "ports"
 
-// MaxRelayed is the maximum number of ports in a range that is published on a loopback address. Incus opens a socket for each port of such a range.
+// MaxRelayed is the maximum number of ports in a range that is published on a loopback address. NAT doesn't work there, so Incus relays the connections,
+// and opens a socket for each port of the range.
 const MaxRelayed = 256
 
 // Published is a range of server ports that is forwarded to an equally long range of instance ports.
@@ -197,7 +198,7 @@ func PortsOf(config map[string]string) []Published {
 // PortDevicePrefix is the name prefix of the proxy devices with which the provider publishes ports.
 const PortDevicePrefix = "homelab-ops-port-"
 
-// Listeners returns the server ports that a proxy device listens on, whether or not the provider has created the device. Target is set only if the
+// Listeners returns the server ports that an Incus proxy device listens on, whether or not the provider has created the device. Target is set only if the
 // device has one target range for each listen range.
 func Listeners(device map[string]string) []Published {
 	if device["type"] != "proxy" || cmp.Or(device["bind"], "host") != "host" {

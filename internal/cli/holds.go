@@ -49,7 +49,7 @@ func (r replica) followSettings() (f followSettings) {
 	}
 
 	all, _ := argument.Unpack(packed, tftypes.DynamicPseudoType) // without stored arguments, all settings stay zero
-	_ = all[flag].As(&f.followsTag)
+	_ = all[flag].As(&f.followsTag)                              // stays false if the argument isn't set
 	f.minAge = argument.ParseInterval(stringAt(all, "min_age"))
 	f.versionArgument = cmp.Or(stringAt(all, "version"), stringAt(all, "overrides", r.service(), "version"))
 	f.upgradeTo = stringAt(all, "overrides", r.service(), "upgrade_to")
@@ -75,7 +75,7 @@ func stringAt(all map[string]tftypes.Value, path ...string) (text string) {
 // hasData reports whether a new version of the replica could modify persistent data: in its volumes, in the network shares and shared storage that
 // its launcher (the provider's wrapper around the main process) mounts, or in other stacks that it can reach over a shared network.
 func (r replica) hasData() bool {
-	settings, _ := launcher.Parse(r.Config[launcher.Key])
+	settings, _ := launcher.Parse(r.Config[launcher.Key]) // an instance without a launcher has no shares
 	hasShares := len(settings.WrittenShares())+len(settings.SharedVolumes) > 0
 	return app.HoldsData(r.Devices) || hasShares || r.followSettings().sharesNetwork
 }
@@ -89,9 +89,10 @@ type movedTag struct {
 	hasData         bool
 }
 
-// whyHeld returns the reason why a plan would not install the latest build, or "" if the instance's metadata shows none.
+// whyHeld returns the reason why the latest build is held back. It returns "" if nothing in the instance's metadata holds it back, which includes a tag
+// that isn't followed at all.
 func (m movedTag) whyHeld(now time.Time) string {
-	// HoldReason compares the plans with and without the new image. The command has no real plan, so one minimal plan stands in for both.
+	// follow.Update needs two plans, with and without the new image. The command has no real plan, so one minimal plan stands in for both.
 	p := plan.Plan{Versions: m.rules.typePolicy, To: m.versionArgument}
 	u := follow.Update{
 		From: m.running.Version, To: m.latest.Version, HasData: m.hasData, Plan: p, OldImagePlan: p, TagHasVersion: true,
@@ -140,7 +141,7 @@ func (s server) updateNotices(ctx context.Context, chosen replicas) []updateNoti
 		queries.Go(func() { found[n] = s.noticesOf(ctx, r, chosen) })
 	}
 	queries.Wait()
-	return append([]updateNotice{}, slices.Concat(found...)...)
+	return append([]updateNotice{}, slices.Concat(found...)...) // never nil, which JSON would show as null
 }
 
 // noticesOf returns the notices for one replica. all must include the other replicas of its stack.

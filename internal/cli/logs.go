@@ -68,7 +68,8 @@ func logsCommand(s *serverOptions) *cobra.Command {
 	return cmd
 }
 
-// run prints the logs that words select, and then follows them if requested. tail is the number of lines per log, or negative for all.
+// run prints the logs that words, the arguments NAME [SERVICE...], select, and then follows them if requested. tail is the number of lines per log, or
+// negative for all.
 func (v *logView) run(ctx context.Context, words []string, tail int) error {
 	chosen, err := v.findReplicas(ctx, words...)
 	if err != nil {
@@ -149,7 +150,7 @@ func (v *logView) follow(ctx context.Context, matches func(replica) bool) error 
 			if err := l.read(ctx, v.Client, allLines); err != nil && ctx.Err() == nil && l.shouldReportOutage() {
 				fmt.Fprintf(v.stderr, "Note: %s. Still trying.\n", oneLine(err.Error()))
 			}
-			isIdle := l.unprinted.Len() == before
+			isIdle := l.unprinted.Len() == before // nothing has arrived, so don't wait any longer for the end of an incomplete line
 			if err := v.print(l, isIdle); err != nil {
 				return err
 			}

@@ -80,7 +80,7 @@ func (c *Client) WriteStoragePoolVolumeFiles(ctx context.Context, pool, volume s
 	defer done()
 
 	shift, err := detectIDMap(client, have.Config[LastIDMapKey])
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) { // the volume's root is gone: the file server still serves the deleted subvolume
 		err = fmt.Errorf("%w: %w", ErrBusy, err)
 	}
 	if err != nil {
@@ -100,7 +100,7 @@ func (c *Client) WriteStoragePoolVolumeFiles(ctx context.Context, pool, volume s
 func (c *Client) connectVolume(ctx context.Context, pool, volume string) (client *sftp.Client, closeClient func(), err error) {
 	for try := 1; ; try++ {
 		client, closeClient, err = c.connectVolumeOnce(ctx, pool, volume)
-		if c.needsHelper(err) {
+		if c.needsHelper(err) { // the name is ambiguous in the cluster, so reach the files through a temporary instance that mounts the volume
 			return c.connectThroughHelper(ctx, pool, volume)
 		}
 		if !errors.Is(err, io.ErrUnexpectedEOF) || try == 3 {
@@ -120,8 +120,8 @@ func (c *Client) connectVolumeOnce(ctx context.Context, pool, volume string) (cl
 	return c.connectFiles(ctx, k)
 }
 
-// detectIDMap returns the map that the client must apply to file owners, or nil if the file server does that itself. idmap is the map with which Incus has
-// shifted the volume.
+// detectIDMap returns the map with which the client must translate file owners from container IDs to host IDs, or nil if the file server does that itself.
+// idmap is that map as Incus stores it in the volume's configuration.
 //
 // The file server of Incus 7.0.2 expects host IDs, while later releases expect container IDs. To tell them apart, detectIDMap tries to give a temporary
 // file the highest host ID of the map, which only the former accepts.
@@ -167,6 +167,7 @@ func resolveConflict(client *sftp.Client, f VolumeFile) (bool, error) {
 		return policy == Replace, nil
 	}
 
+	// Set the file aside under the first free name: with AsideSuffix, then with ".2" after that, and so on.
 	for n, name := 2, f.Path+AsideSuffix; ; n, name = n+1, fmt.Sprintf("%s%s.%d", f.Path, AsideSuffix, n) {
 		if _, err := client.Lstat(name); errors.Is(err, fs.ErrNotExist) {
 			return true, client.PosixRename(f.Path, name)
@@ -193,7 +194,7 @@ func writeVolumeFile(client *sftp.Client, f VolumeFile, shift idMap) error {
 		return err
 	}
 	switch _, err := makeFolder(client, path.Dir(f.Path)); {
-	case errors.Is(err, errNoFolder) && (f.Folder || f.Chmod):
+	case errors.Is(err, errNoFolder) && (f.Folder || f.Chmod): // a parent is a file or a link; only writing content treats that as an error
 		return nil
 	case err != nil:
 		return err
@@ -232,15 +233,16 @@ func applyFolderOrChmod(client *sftp.Client, f VolumeFile, shift idMap) error {
 	uid, gid, _ := shift.toHost(f.UID, f.GID) // the caller has already checked for an error
 	root, _, _ := shift.toHost(0, 0)
 	switch existing, err := client.Lstat(f.Path); {
-	case errors.Is(err, fs.ErrNotExist) && !f.Folder:
+	case errors.Is(err, fs.ErrNotExist) && !f.Folder: // Chmod doesn't create a file
 		return nil
 	case errors.Is(err, fs.ErrNotExist):
 		if err := client.Mkdir(f.Path); err != nil {
 			return err
 		}
+	// Leave the path as it is if Chmod isn't set, or if it is a link or has another type than expected. err is nil in those cases.
 	case err != nil || !f.Chmod || existing.Mode()&fs.ModeSymlink != 0 || existing.IsDir() != f.Folder:
 		return err
-	case int(existing.Sys().(*sftp.FileStat).UID) != root:
+	case int(existing.Sys().(*sftp.FileStat).UID) != root: // keep an owner other than root
 		return client.Chmod(f.Path, fs.FileMode(f.Mode))
 	}
 	return errors.Join(client.Chown(f.Path, uid, gid), client.Chmod(f.Path, fs.FileMode(f.Mode)))
@@ -259,6 +261,7 @@ func writeLink(client *sftp.Client, name, target string) error {
 var errNoFolder = errors.New("a file or a symbolic link, not a folder")
 
 // makeFolder creates a folder and its parents. It rejects symbolic links, because their targets resolve differently in the volume and in an instance.
+// It returns the FileInfo of the deepest folder that already existed, whose owner and mode the new folders get.
 func makeFolder(client *sftp.Client, folder string) (fs.FileInfo, error) {
 	if folder == "/" {
 		return client.Stat(folder)

@@ -31,7 +31,7 @@ const (
 )
 
 // closeRoutes marks the listing of each service with plan.Request.ClosesRoutes as closed, and waits until the proxies have dropped its routes. It
-// runs once for the whole group.
+// runs once for the whole group, the Apps that are updated together. first is the rollout of the first of them.
 func closeRoutes(first *run, ctx context.Context) error {
 	var closed []string
 	for _, r := range first.group.runs {
@@ -126,7 +126,7 @@ func reopenRoutes(ctx context.Context, all []*rollback) {
 }
 
 // commitListing writes the new listing to the App's instances, which also reopens closed routes. Before the first route reopens, all Apps of the
-// group get their new labels with their routes still closed.
+// group get their new labels with their routes still closed, so that a proxy never sees reopened routes beside the old labels of another App.
 func (r *run) commitListing(ctx context.Context) error {
 	if g := r.group; r.want.ClosesRoutes && !g.hasNewLabels {
 		for _, other := range g.runs {
@@ -149,7 +149,7 @@ func (r *run) storeListing(ctx context.Context, text string) error {
 		if i == nil || text == "" || rep.Action == plan.Remove || rep.Action == plan.Skip {
 			continue
 		}
-		// If the routes were closed, the tag has changed since i was read.
+		// Skip the write if the instance already has this listing. That is unknown if the routes were closed, because i.Config was read before that.
 		if !r.want.ClosesRoutes && i.Config[listing.Key] == text {
 			continue
 		}

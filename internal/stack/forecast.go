@@ -41,8 +41,8 @@ func (w *Work) Forecast(ctx context.Context) (Forecast, error) {
 
 // forecaster collects the warnings of a Forecast.
 type forecaster struct {
-	facts      facts
-	deployment deploy.Stack
+	facts      facts        // the change, the stack as it is deployed, and what was read about its images
+	deployment deploy.Stack // the requests that the apply will pass to the engine
 	engine     *rollout.Engine
 	files      fileReader
 
@@ -74,7 +74,7 @@ func (c *forecaster) forecast(ctx context.Context) ([]rollout.Planned, []invento
 	}
 
 	for n := range services {
-		services[n].Want.App.Upstreams = nil // all upstreams are services of this stack
+		services[n].Want.App.Upstreams = nil // they are all services of this stack, so the engine need not check them
 	}
 	all, err := c.engine.Preflight(ctx, services...)
 	createsBridge := slices.ContainsFunc(c.deployment.Services, func(want plan.Request) bool { return c.lacksBridge(want.App) })
@@ -116,12 +116,16 @@ func (c *forecaster) warnOfDowntime(ctx context.Context, services []rollout.Plan
 		c.warnings.Add(c.facts.change.rollingWarnings()...)
 		return nil
 	}
+	// There is no downtime to announce if no instance is created, or if the stack has already lost its data together with a node.
 	if !c.facts.change.GetsNewInstances() || c.facts.change.losesData(c.facts.deployed) {
 		return nil
 	}
 
-	// Sort the services by what happens to them. closed keep running with their published ports closed. caches have no volume, so a rollback resets
-	// their root disk.
+	// Group the services by what the update does to them. A service can be in several groups:
+	//   - stopped: it is stopped.
+	//   - running: it keeps running.
+	//   - closed: it keeps running, but with its published ports closed.
+	//   - caches: it has no volume, and a rollback resets its root disk.
 	var stopped, running, closed, caches []string
 	for _, s := range c.facts.change.Services {
 		if c.facts.change.StopsService(s) && s.existing != nil {
@@ -157,9 +161,9 @@ func (c *forecaster) warnOfDowntime(ctx context.Context, services []rollout.Plan
 
 	var text string
 	switch {
-	case kind == plan.StackReplace:
+	case kind == plan.StackReplace: // only the replaced services stop
 		text = fmt.Sprintf("the update stops only %s, which can't touch data of this stack, and takes no restore point.", names)
-	case kind == plan.StackRecreate && len(running) > 0:
+	case kind == plan.StackRecreate && len(running) > 0: // the services stop together for a restore point, with some exceptions
 		text = fmt.Sprintf("the update stops %s%s. It leaves %s running", cmp.Or(names, "no service"), purpose, strings.Join(running, ", "))
 		if len(closed) > 0 {
 			text += ", but closes the published ports of " + strings.Join(closed, ", ")
@@ -235,11 +239,11 @@ func (f facts) hasLocalVolumes() bool {
 	})
 }
 
-// lacksBridge reports whether the App's bridge may not exist yet, so that the apply has to create it.
+// lacksBridge reports whether no existing service uses the App's bridge, so that the apply probably has to create it.
 func (c *forecaster) lacksBridge(a renderer.App) bool {
 	usesNetwork := func(m network.Member) bool { return c.facts.builder.Network.ForBridge(m.Bridge).Name() == a.Network }
-	// FormerLayout is the network layout before the apply. If it is IsFormerPartial, it lacks the services on an offline node, so it can't show that a bridge
-	// is new.
+	// FormerLayout lists the services and their bridges before the apply. IsFormerPartial means that it lacks the services on an offline node, so that it
+	// can't show that a bridge is new.
 	return !c.deployment.IsFormerPartial && !slices.ContainsFunc(c.deployment.FormerLayout, usesNetwork)
 }
 

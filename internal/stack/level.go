@@ -15,7 +15,8 @@ import (
 // a compose.Level identifies the set of settings that take effect. A stack stays at the level with which its instances were created, and moves to the
 // latest level with the first update that creates an instance anyway.
 
-// level returns the level at which the Compose files were read for the service. Older records have only flags instead of the level.
+// level returns the level at which the Compose files were read for the service. s is stored on the service's instances. Earlier releases
+// stored no Level, but one flag for each level that they knew. A level is named after the main settings that it adds, such as the keys of Docker Swarm.
 func (s summary) level() compose.Level {
 	switch {
 	case s.Level != 0:
@@ -62,11 +63,12 @@ func (d *Draft) readAtStoredLevel(ctx context.Context, existing Services) projec
 
 	// The candidate levels, of which the first that loads is used.
 	var levels []compose.Level
+	// FirstLevel copies writable files into each instance, whereas later levels keep them in volumes. It only fits while the stack has no such volume.
 	if existing.level() == compose.FirstLevel && d.keepsFilesInInstances(existing) {
 		levels = append(levels, compose.FirstLevel)
 	}
 	if ignored := d.Project.IgnoredAt(existing.level()); len(ignored) > 0 {
-		levels = append(levels, ignored[0].Since-1) // the last level that ignores all of those settings
+		levels = append(levels, ignored[0].Since-1) // ignored is sorted by level, so this is the last level that ignores all of them
 	}
 
 	for _, level := range levels {
@@ -92,8 +94,9 @@ func (d *Draft) planAtStoredLevel(prior *Prior, state PrivateState) (Change, boo
 		project, ignoredKeys = project.WithoutOptions() // the project as FirstLevel reads it
 		level = compose.FirstLevel
 	}
-	needsOptions := level == compose.FirstLevel && d.Input.Subnet.IsValid() // the argument subnet needs at least OptionsLevel
-	if project == d.Project || needsOptions {
+	levelMakesNoDifference := project == d.Project
+	needsNewerLevel := level == compose.FirstLevel && d.Input.Subnet.IsValid() // FirstLevel doesn't support the argument subnet
+	if levelMakesNoDifference || needsNewerLevel {
 		return Change{}, false
 	}
 

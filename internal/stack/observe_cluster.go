@@ -18,6 +18,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/placement"
 )
 
+// This file reads what a stack's plan must know about an Incus cluster: its nodes, its storage pools, and where the stack has its data.
+
 // Cluster is the state of an Incus cluster that is needed to plan a stack. It is saved in private state, so its JSON names must never change.
 type Cluster struct {
 	Nodes             []placement.Node `json:"nodes"`
@@ -70,9 +72,11 @@ func (c *Cluster) Offline() (names []string) {
 
 // ClusterSettings has the settings that ReadCluster needs.
 type ClusterSettings struct {
-	Stack, ManagerGroup, StoragePool string // ManagerGroup is the cluster group whose nodes match the constraint node.role == manager
-	Profiles                         []string
-	Apps                             []string // from the Compose files; an earlier stack may have left their per-replica volumes
+	Stack        string
+	ManagerGroup string // the cluster group whose nodes match the constraint node.role == manager
+	StoragePool  string
+	Profiles     []string
+	Apps         []string // the App names of the configured services, under which a destroyed stack may have left per-replica volumes
 }
 
 // ReadCluster reads the nodes and pools of the cluster, and where the stack has its data. It returns nil for a standalone server. services is the
@@ -111,7 +115,8 @@ func ReadCluster(ctx context.Context, e *rollout.Engine, settings ClusterSetting
 		return nil, err
 	}
 	c.DataNode = dataNode(volumes)
-	c.HasUnfinishedMove = volume.MoveIsOpen(slices.DeleteFunc(slices.Clone(volumes), func(v volume.Classified) bool { return c.IsOffline(v.Node) }))
+	reachableVolumes := slices.DeleteFunc(slices.Clone(volumes), func(v volume.Classified) bool { return c.IsOffline(v.Node) })
+	c.HasUnfinishedMove = volume.MoveIsOpen(reachableVolumes)
 	return c, c.readCopies(ctx, e, settings.Stack, services, volumes, profiles)
 }
 

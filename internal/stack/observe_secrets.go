@@ -18,11 +18,11 @@ import (
 )
 
 // This file determines whether the secrets of an existing instance are known, so that they can be masked in output from that instance, such as logs.
-// Secret values are not recorded, so the current values only help if the instance was created with the same ones.
+// The record, the description of the service that the provider stores on the instance, has the plain environment variables, but not the values of
+// secrets_wo or of Compose secrets. For those, the current configuration only helps if the instance was created with the same values.
 
 // LearnSecrets implements mask.Learn for the instance of a service. It reports whether the mask in ctx, which hides secrets in output, now covers all
-// secrets of the instance. It works from the record, which is the description of the service that the provider stores on the instance. d is
-// nil if the Compose files are not loaded, as during a destroy.
+// secrets of the instance. d is nil if the Compose files are not loaded, as during a destroy.
 func LearnSecrets(ctx context.Context, instances *instance.Client, raw *incus.Instance, d *Draft) bool {
 	r, _ := parseRecord(raw.Config[app.KeyArguments])
 	if r == nil {
@@ -32,13 +32,14 @@ func LearnSecrets(ctx context.Context, instances *instance.Client, raw *incus.In
 	current := d.serviceOf(recorded.Name)
 
 	if !r.embedsSecrets() {
-		// A secret can only be the whole value of a variable, and the record has those values.
+		// The only possible secrets are plain environment variables, whose values are in the record.
 		m := mask.Of(ctx)
 		compose.ShowNames(m, recorded)
 		compose.HideVariables(m, recorded)
 		for _, name := range slices.Sorted(maps.Keys(recorded.Environment)) {
 			changed := current == nil || current.App.Environment[name] != recorded.Environment[name]
-			m.Variable(name, recorded.Environment[name], changed) // the value may come from an env file
+			// A value that the configuration no longer has may have come from an env file, so hide it even if its name doesn't suggest a secret.
+			m.Variable(name, recorded.Environment[name], changed)
 		}
 		return true
 	}
@@ -48,7 +49,7 @@ func LearnSecrets(ctx context.Context, instances *instance.Client, raw *incus.In
 		return false
 	}
 	a := current.App
-	a.Variables = d.Secrets
+	a.Variables = d.Secrets // the values of secrets_wo, with which a.Reveal replaces their placeholders
 	return settingsHaveCurrentSecrets(raw, a) && filesHaveCurrentSecrets(ctx, instances, raw.Name, a)
 }
 
@@ -86,7 +87,8 @@ func (r *record) sameSecretSettings(now compose.Service) bool {
 
 // settingsHaveCurrentSecrets reports whether the environment variables and commands of the instance contain the current values of secrets_wo.
 func settingsHaveCurrentSecrets(raw *incus.Instance, a renderer.App) bool {
-	// The launcher is the provider's program that starts the service inside the container. Its settings hold the command, unless the instance has none.
+	// The launcher is the provider's program that starts the service inside the container. Its settings hold the command. An instance without
+	// a launcher has the command in renderer.CommandKey instead. Whatever can't be parsed stays empty, and so matches no secret.
 	settings, _ := launcher.Parse(raw.Config[launcher.Key])
 	withoutLauncher, _ := shellquote.Split(raw.Config[renderer.CommandKey])
 	instanceTexts := textsOf(settings.Variables, settings.Options, settings.Command, withoutLauncher)

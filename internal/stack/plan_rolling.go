@@ -19,7 +19,7 @@ func (s ServiceChange) changesReplicas() bool {
 }
 
 // asksToRoll reports whether the service requests a rolling update, normally with `order: start-first`. Replicas that only move between nodes, and a
-// global service that only gains or loses nodes, are also rolled.
+// global service (one replica per node) that only gains or loses nodes, are also rolled.
 func (s ServiceChange) asksToRoll() bool {
 	return !s.Removed() && (s.movesWithoutDowntime || s.compose.Deploy.StartsFirst || (s.compose.Deploy.Global && !s.Plan.Has(plan.Replace)))
 }
@@ -31,7 +31,7 @@ func (s ServiceChange) whyCannotRoll() string {
 		return "it has no instance yet"
 	case !s.existing.HasPooledDNS: // its DNS names point to one instance, not to whichever replicas serve
 		return "this update first gives it the names for that"
-	case !s.Plan.Has(plan.Replace):
+	case !s.Plan.Has(plan.Replace): // replicas are only added or removed, so no old and new instance of one replica overlap
 		return ""
 	case !s.canShareMounts:
 		return "the old and the new instance would write to the same volume or folder. If the software allows that, say why in share_safe"
@@ -39,7 +39,7 @@ func (s ServiceChange) whyCannotRoll() string {
 		return "only one instance can have " + s.exclusiveDevice()
 	case s.changesMounts(), s.mayChangeIDMapping():
 		return "the update changes its volumes"
-	case s.restartsDependents(), s.Want.App.Container.Options.Network.NeedsSetup(): // Special: the network is set up inside the container
+	case s.restartsDependents(), s.Want.App.Container.Options.Network.NeedsSetup(): // NeedsSetup: e.g. services share a network namespace
 		return "other services must start again after it, or share its network"
 	}
 	return ""
@@ -64,7 +64,7 @@ func (c Change) whyNotRolling() string {
 		switch {
 		case suspended && !s.StaysStopped():
 			return "it is stopped"
-		case !s.changesReplicas():
+		case !s.changesReplicas(): // an unchanged service is no obstacle
 		case !s.asksToRoll():
 			return fmt.Sprintf("service %s changes too, and has no order: start-first", s.Name)
 		case s.whyCannotRoll() != "":

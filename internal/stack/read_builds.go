@@ -31,9 +31,11 @@ func (all Services) Workload(stack string) rollout.Workload {
 	return w
 }
 
-// readDataHistory returns the history of the builds that have run on the stack's data. One history is stored on the volumes, and another exists for data
-// outside volumes, such as server folders. The first result holds the newer of the two. The second is the outside history, or nil if the stack has no
-// such data.
+// readDataHistory returns the history of the builds that have run on the stack's data. now holds the existing services.
+//
+// One history is stored on the volumes. Another, the outside history, is stored in an Incus profile, and covers data outside volumes, such as server
+// folders. The first result holds the newer of the two. The second is the outside history, or nil if the stack has no such data, or if its volumes are
+// about to be restored from a backup.
 func (c Change) readDataHistory(ctx context.Context, e *rollout.Engine, now Services) (rollout.DataHistory, *rollout.OutsideHistory, error) {
 	workload := now.Workload(c.Input.Name)
 	workload.Pools = c.pools(now)
@@ -56,14 +58,14 @@ func (c Change) readDataHistory(ctx context.Context, e *rollout.Engine, now Serv
 	}
 
 	hasData, err := c.hasDataOutside(ctx, e)
-	hasData = hasData || c.sharedRoot() != ""
+	hasData = hasData || c.sharedRoot() != ""        // shared storage is outside volumes too
 	mayHaveShared := c.cluster != nil && now.Empty() // a destroyed stack may have left data in shared storage
 	if err != nil || (!hasData && !mayHaveShared) {
 		return past, nil, err
 	}
 
 	outside, err := e.ReadOutsideHistory(ctx, workload)
-	if !hasData && len(outside.SharedPaths()) == 0 {
+	if !hasData && len(outside.SharedPaths()) == 0 { // no destroyed stack has left data in shared storage
 		return past, nil, err
 	}
 	past.History = workload.UpdateHistory(volume.NewestHistory(past.Volumes).OrNewer(outside.History))
@@ -71,7 +73,7 @@ func (c Change) readDataHistory(ctx context.Context, e *rollout.Engine, now Serv
 }
 
 // formerApps returns the App names of a destroyed stack's services that have left per-replica volumes behind. Such volumes are tagged with their App
-// but not with their stack, so they must be found separately.
+// but not with their stack. They are recognized by their history, which names a service for which their App's name is STACK-SERVICE.
 func (c Change) formerApps(ctx context.Context, e *rollout.Engine, now Services) (names []string, err error) {
 	if !now.Empty() {
 		return nil, nil
@@ -106,21 +108,23 @@ func (r reader) inheritedBuilds(ctx context.Context) (digests map[string]string,
 
 	for _, s := range r.change.Services {
 		name := s.Want.App.Image
-		// tried means that the build has run on the data, but was never promoted.
-		last, tried, known := r.deployed.dataHistory.History.LastBuildOnData(s.Name, name)
-		_, promoted := r.deployed.dataHistory.History.FollowedBuild(s.Name, name)
+		// last is the build that last ran on the service's data. neverPromoted means that it only ran as a candidate, which never got to serve.
+		last, neverPromoted, known := r.deployed.dataHistory.History.LastBuildOnData(s.Name, name)
+		_, hasPromotedBuild := r.deployed.dataHistory.History.FollowedBuild(s.Name, name)
 
-		exists := s.existing != nil && promoted
-		pinned := exists || s.Want.Expected.Digest != "" || s.Want.Expected.Fingerprint != "" // the build is already decided
-		if !known || pinned || r.change.usesRestorePoint() || digests[name] != "" {
+		isDeployed := s.existing != nil && hasPromotedBuild
+		buildIsDecided := isDeployed || s.Want.Expected.Digest != "" || s.Want.Expected.Fingerprint != ""
+		if !known || buildIsDecided || r.change.usesRestorePoint() || digests[name] != "" {
 			continue
 		}
-		if last.Image != name && !follow.WritesOutside(s.Want.App) { // checkVersion has the rules for the data in volumes
+		// The user has chosen another image name. If all of the service's data is in volumes, checkVersion decides whether that image may start on it.
+		if last.Image != name && !follow.WritesOutside(s.Want.App) {
 			continue
 		}
 
 		inheritor := follow.Inheritor{
-			Last: last, NeverPromoted: tried, SameName: last.Image == name, FollowsTag: r.change.FollowTags, VersionArg: r.change.Overrides[s.Name].Version,
+			Last: last, NeverPromoted: neverPromoted, SameName: last.Image == name,
+			FollowsTag: r.change.FollowTags, VersionArg: r.change.Overrides[s.Name].Version,
 		}
 		inheritor.Read(ctx, r.engine, ServiceKind, name)
 		choice := inheritor.Choose()
@@ -130,7 +134,7 @@ func (r reader) inheritedBuilds(ctx context.Context) (digests map[string]string,
 		}
 
 		digests[name] = choice.Digest
-		// HoldReason is the reason why the latest build is not used. For this reason, the hint about `version` doesn't apply.
+		// HoldReason says why the latest build is not used. AwaitsRunningBuild only postpones the update to the next apply, so `version` would not help.
 		if choice.HoldReason == follow.AwaitsRunningBuild {
 			versionHint = ""
 		}
@@ -216,12 +220,13 @@ func (r reader) readImages(ctx context.Context, inheritedDigests map[string]stri
 func (r reader) imageOf(ctx context.Context, s ServiceChange, restored, inherited string, architectures []string) (compose.Image, error) {
 	name := s.Want.App.Image
 	if restored != "" {
-		if facts, err := r.readImage(ctx, name, restored, architectures); err == nil { // on error, go on: the server still has the image
+		if facts, err := r.readImage(ctx, name, restored, architectures); err == nil { // go on after an error: Incus still has the restored image
 			return facts, nil
 		}
 	}
-	if b := s.existing; b != nil && b.Image == name && b.ImageInfo.Digest != "" && s.movedTag == nil {
-		return b.ImageInfo, nil
+	// The service keeps its build unless its image name changes, or it is updated to a newer build of its tag (movedTag).
+	if stored := s.existing; stored != nil && stored.Image == name && stored.ImageInfo.Digest != "" && s.movedTag == nil {
+		return stored.ImageInfo, nil
 	}
 	return r.readImage(ctx, name, cmp.Or(s.Want.Expected.Digest, inherited), architectures)
 }

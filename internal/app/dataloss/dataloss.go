@@ -110,9 +110,9 @@ func Evaluate(c Change, e Evidence) Verdict {
 // apply doesn't inspect the server's folders.
 func evaluateApp(c Change, e Evidence) Verdict {
 	switch {
-	case c.WasReadOnly, c.IsSetAside:
+	case c.WasReadOnly, c.IsSetAside: // the App has written nothing there, or can still reach its data
 		return Safe
-	case c.To == Folder:
+	case c.To == Folder: // nothing can check what the folder contains
 		return WarnToCopy
 	case c.To != Volume: // the remaining cases apply only to a move to a managed volume
 		return Safe
@@ -140,7 +140,7 @@ func evaluateService(c Change, e Evidence) Verdict {
 	switch {
 	case e.Old == Unread:
 		return ReadOld
-	case e.Old != HasFiles:
+	case e.Old != HasFiles: // empty or unreadable: there is no evidence of data to lose
 		return Safe
 	case c.To == RootDisk:
 		return RefuseDropped
@@ -159,14 +159,14 @@ func evaluateWithoutEvidence(c Change) (_ Verdict, isDecided bool) {
 	switch {
 	case hasNoOwnData && c.From == Folder && c.To == Volume && c.Import == NoImport:
 		return WarnFolderLeft, true
-	case hasNoOwnData, c.To == External, c.Import == Imported:
+	case hasNoOwnData, c.To == External, c.Import == Imported: // there is nothing to lose, the user manages the new volume, or the data is copied
 		return Safe, true
 	case c.Import == Misplaced:
 		return RefuseMisplaced, true
 	case c.To == Share:
 		return WarnToCopy, true
 	}
-	return Safe, false
+	return Safe, false // undecided, so the verdict has no meaning
 }
 
 // evaluateNewVolume decides a change in which a service's old mount has files, and the new mount is a managed volume.
@@ -175,9 +175,9 @@ func evaluateNewVolume(c Change, e Evidence) Verdict {
 	switch {
 	case e.New == Unread:
 		return ReadNew
-	case isFilled && c.Target == Unused:
+	case isFilled && c.Target == Unused: // no instance has kept these files up to date
 		return WarnOtherFiles
-	case isFilled, e.New == Unreadable:
+	case isFilled, e.New == Unreadable: // there is no evidence that the data is missing
 		return Safe
 	case e.Copy == Unread:
 		return ReadCopy

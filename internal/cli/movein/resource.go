@@ -15,7 +15,7 @@ const guideURL = app.ManualURL + "guides/move-from-docker.md"
 
 // resource is the homelabops_stack resource that is generated for a project.
 type resource struct {
-	comments
+	comments        // written into the generated file: refusef adds a reason why the resource can't be applied, todof a task, and notef a remark
 	project         *project
 	input           compose.Input     // the resource's arguments, in the form that the Compose loader takes
 	importFrom      map[string]string // the import_from values, by their key in the volumes argument
@@ -38,7 +38,7 @@ func newResource(p *project, allMounts []mountInfo, m machine) *resource {
 	} else if isRenamed {
 		r.notef("In Docker, the project is %s. Names such as that of its network %[1]s_default now begin with %s.", p.input.Name, p.stackName)
 	}
-	if m.dockerError == nil && len(p.containers) == 0 {
+	if couldAskDocker := m.dockerError == nil; couldAskDocker && len(p.containers) == 0 {
 		r.todof("Docker has no container from this file, so anonymous volumes are not imported. If you don't use the project, remove it here.")
 	}
 
@@ -78,7 +78,7 @@ func (r *resource) leaveOut(s compose.InspectedService) {
 	}
 
 	switch incompatibility := compose.IncompatibilityOf(s.Image); {
-	case incompatibility.IsNeedless:
+	case incompatibility.IsNeedless: // the software only manages Docker itself
 		r.input.Overrides[s.Name] = compose.Override{Skip: true}
 		r.notef("%s, because it %s. Instead, %s.", subject, incompatibility.Activity, incompatibility.Instead)
 	case len(s.NeedsProfile) > 0:
@@ -123,6 +123,7 @@ func (r *resource) addService(s compose.InspectedService, m machine) {
 	}
 
 	keepsData := slices.ContainsFunc(s.Mounts, func(m compose.Mount) bool { return !m.ReadOnly && compose.MayBeData(m.Target) })
+	// An anonymous volume can only be imported through its container.
 	if compose.IsDatabaseImage(s.Image) && !keepsData && r.project.containerOf(s.Name).ID == "" {
 		r.todof("Service %s starts empty, because its data is in an anonymous volume. Unless it is a cache, see %s#find-the-data", s.Name, guideURL)
 	}

@@ -58,7 +58,8 @@ func (j Job) Run(ctx context.Context) (good bool, err error) {
 		return good, err
 	}
 
-	// Mark the holds as reported only now, so that they count as new again if the delivery has failed.
+	// Mark the holds as reported only now, so that they count as new again if the delivery has failed. The next run reads these lines
+	// from the log.
 	for _, hold := range n.holds {
 		fmt.Fprintln(n.log, reportedPrefix+hold)
 	}
@@ -154,7 +155,7 @@ func (n *jobRun) recordUpdates(ctx context.Context, before []resource) {
 		return
 	}
 
-	ours := n.readResources(ctx)
+	ours := n.readResources(ctx) // only the resources of this provider, which can be described in detail
 	for _, address := range slices.Compact(slices.Sorted(slices.Values(n.changedAddresses))) {
 		text, removedPart := address+": Applied", false
 		if at := slices.IndexFunc(ours, func(r resource) bool { return r.Address == address }); at >= 0 {
@@ -172,7 +173,7 @@ func (n *jobRun) recordUpdates(ctx context.Context, before []resource) {
 // checkFinalPlan runs a final plan with health checks, records its warnings and unapplied changes, and returns its diagnostics. The warnings cover
 // held updates, crashing or unhealthy services, full pools and failed backups.
 func (n *jobRun) checkFinalPlan(ctx context.Context) []terraform.Diagnostic {
-	planned, _ := n.runAndRecord(ctx, []string{"HOMELABOPS_CHECK_HEALTH=true"}, "plan")
+	planned, _ := n.runAndRecord(ctx, []string{"HOMELABOPS_CHECK_HEALTH=true"}, "plan") // runAndRecord records any error as a problem
 	for _, d := range planned.Diagnostics() {
 		switch m := brief.MessageOf(d); {
 		case d.Severity != "warning" || d.Range == nil: // errors are already recorded, and a warning without a location is about Terraform itself

@@ -44,8 +44,8 @@ func runCheck(s launcher.Settings, w launcher.Watch) checkResult {
 	return r
 }
 
-// runProbe runs one probe. A command probe first waits until the check schedule allows it to run, because the provider's health gate runs the same
-// command.
+// runProbe runs one probe. The provider's health gate runs the same command as a command probe, so both share a schedule that spaces out their
+// runs. A command probe first waits for its turn.
 func runProbe(s launcher.Settings, w launcher.Watch, p launcher.Probe) checkResult {
 	command := p.Command
 	switch {
@@ -63,7 +63,7 @@ func runProbe(s launcher.Settings, w launcher.Watch, p launcher.Probe) checkResu
 }
 
 // runWithTimeout calls run, and cancels it with a failed result after timeout. It counts ticks instead of reading the clock, so that freezing the
-// container, for however long, uses up only one tick.
+// container, as a backup does, uses up only one tick however long it lasts.
 func runWithTimeout(timeout time.Duration, run func(context.Context) checkResult) checkResult {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
@@ -119,6 +119,7 @@ func runCommand(ctx context.Context, command []string) checkResult {
 // runAndCleanUp runs a command with the same user and environment as the program, and then kills any processes that are left in the command's process
 // group.
 func runAndCleanUp(ctx context.Context, command []string, stdout, stderr *os.File) error {
+	// The launcher starts itself with the subcommand launcher.Exec, which sets up that user and environment.
 	process := exec.CommandContext(ctx, launcher.Path, append([]string{launcher.Exec}, command...)...)
 	process.Stdout = stdout
 	process.Stderr = stderr

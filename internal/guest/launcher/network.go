@@ -17,16 +17,18 @@ import (
 
 // This file prepares the container's network before the program starts, and writes /etc/hosts and /etc/hostname as Docker would.
 
-// prepareNetwork sets up the network, and blocks until the program can use it.
+// prepareNetwork sets up the network, and blocks until the program can use it. eth0 is the interface on the Incus bridge. A service may have a second
+// interface on the LAN, the user's local network.
 func prepareNetwork(s launcher.Settings) error {
 	if s.AwaitsAddress {
 		awaitAddress()
 	}
-	if !s.Network.NeedsSetup() { // no network_mode: only eth0 on the bridge
+	if !s.Network.NeedsSetup() { // the usual case: eth0 is all that the service needs
 		announceAddress("eth0")
 		return writeNameFiles(s)
 	}
 
+	// The file only tells why the program has not started yet, so the setup goes on if it can't be written.
 	_ = os.WriteFile(launcher.WaitingFile, []byte(launcher.WaitsForNetwork), 0o644)
 	defer os.RemoveAll(launcher.WaitingFile)
 
@@ -46,7 +48,8 @@ func prepareNetwork(s launcher.Settings) error {
 	return startNetworkHelper(s.Network)
 }
 
-// awaitAddress waits up to five seconds for DHCP to provide an address, a router and a name server. Incus waits just as long itself, since 7.0.2 and 7.3.
+// awaitAddress waits up to five seconds for DHCP to provide an address, a router and a name server. It does for older releases of Incus what 7.0.2, 7.3 and
+// later ones do themselves before they start the launcher.
 func awaitAddress() {
 	if _, err := net.InterfaceByName("eth0"); err != nil {
 		return
@@ -105,8 +108,9 @@ func addressesOf(name string) (all []netip.Prefix) {
 	return all
 }
 
-// withOnlyNameServer removes all name servers except server from the content of a resolv.conf. It changes nothing if server is not listed. The LAN's router
-// can't resolve service names, and musl would query both name servers.
+// withOnlyNameServer removes all name servers except server from the content of a resolv.conf. It changes nothing if server is not listed.
+//
+// On the LAN, the file may list the LAN's router besides the bridge's name server. The router can't resolve service names, and musl would query both.
 func withOnlyNameServer(server, resolvConf string) string {
 	own := "nameserver " + server
 	lines := strings.Split(resolvConf, "\n")

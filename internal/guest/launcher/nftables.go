@@ -36,7 +36,7 @@ func (c nftChain) setRules(rules ...[]byte) error {
 		netlinkMessage(nft|unix.NFT_MSG_NEWCHAIN, ipv4Header, stringField(unix.NFTA_CHAIN_TABLE, table), stringField(unix.NFTA_CHAIN_NAME, c.name),
 			stringField(unix.NFTA_CHAIN_TYPE, c.kind),
 			nestedField(unix.NFTA_CHAIN_HOOK, numberField(unix.NFTA_HOOK_HOOKNUM, c.hook), numberField(unix.NFTA_HOOK_PRIORITY, 0))),
-		netlinkMessage(nft|unix.NFT_MSG_DELRULE, chainAddress),
+		netlinkMessage(nft|unix.NFT_MSG_DELRULE, chainAddress), // without a rule's handle, this deletes all rules of the chain
 	}
 	for _, rule := range slices.Backward(rules) { // each rule is inserted at the front
 		all = append(all, netlinkMessage(nft|unix.NFT_MSG_NEWRULE, chainAddress, nestedField(unix.NFTA_RULE_EXPRESSIONS, rule)))

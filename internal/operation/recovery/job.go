@@ -65,12 +65,13 @@ type Intent struct {
 
 // Job does the backup-related work of one plan or apply. In an apply, its engine must hold the group's locks.
 type Job struct {
+	// Sandbox provides Engine, the rollout engine, and Wants, the request for each App of the group. Only a drill actually starts a sandbox.
 	sandbox.Sandbox
 	Intent
 
 	agents         backup.Agents
 	live           restore.Live  // the group's existing instances and volumes
-	clusterSource  *app.Source   // how to back up an App whose instances form a cluster, such as PostgreSQL; nil for any other App
+	clusterSource  *app.Source   // how to back up a replicated database, such as PostgreSQL; nil for any other App
 	restoredBackup *openedBackup // the backup that RestoreData has restored, in this apply or an earlier one; nil if none
 	damagedFiles   string        // the damaged files that downloads have reported since the last checkDamage
 	warnings       app.Warnings
@@ -119,7 +120,8 @@ func (j *Job) restorePointBackupID() (id string) {
 	return id
 }
 
-// failure wraps cause in a *rollout.Failure, unless cause is nil or already contains one.
+// failure wraps cause in a *rollout.Failure, unless cause is nil or already contains one. kind is the error that gives the failure its title, unless cause
+// is a refusal. doing names the step that has failed, such as "restore its backup".
 func (j *Job) failure(kind error, doing string, cause error) error {
 	if errors.As(cause, new(*rollout.Failure)) || cause == nil {
 		return cause
@@ -151,7 +153,7 @@ func (j *Job) RestoreData(ctx context.Context) (app.Warnings, error) {
 }
 
 // validateForApply repeats the checks of the plan, and checks that the agents exist. A missing agent is tolerated if the group is running and already
-// used that backup: the refresh warns about it, and the apply continues.
+// used that homelabops_backup: the refresh warns about it, and the apply continues.
 func (j *Job) validateForApply(ctx context.Context) error {
 	if err := j.read(ctx); err != nil {
 		return err
@@ -188,7 +190,7 @@ func (j *Job) WithRestoredBuild(want plan.Request) plan.Request {
 	return want
 }
 
-// Finish runs after a successful apply. It marks a restore as complete, and deletes downloaded backups.
+// Finish runs after a successful apply. It marks a restore as complete by clearing the volumes' tag app.KeyRestoring, and deletes downloaded backups.
 func (j *Job) Finish(ctx context.Context) app.Warnings {
 	if j.To == "" {
 		return nil
@@ -207,7 +209,7 @@ func (j *Job) Finish(ctx context.Context) app.Warnings {
 }
 
 // tagVolumes sets app.KeyRestoring on all volumes of the group to restoring, the ID of a backup or "" to clear the tag. It also marks the volumes of
-// upstreams as part of the group's backups (app.KeyInBackup).
+// upstreams as part of the group's backups (app.KeyInBackup), so that a later restore doesn't mistake them for new volumes that it may replace.
 func (j *Job) tagVolumes(ctx context.Context, restoring string) error {
 	live, err := j.Engine.ReadLive(ctx, j.Wants)
 	for _, v := range live.Volumes {
@@ -233,7 +235,7 @@ func mayBeDownload(name string) bool {
 // copied from them during a return to a restore point.
 func DeleteDownloads(ctx context.Context, e *rollout.Engine, owner string) error {
 	volumes := e.Volumes(nil)
-	all, err := volumes.Where(ctx, nil, mayBeDownload, func(v volume.Stored) bool {
+	all, err := volumes.Where(ctx, nil /* no extra pools */, mayBeDownload, func(v volume.Stored) bool {
 		return v.Config[app.KeyDownload] == owner || volume.IsPartialOf(partialDownloadOwner(owner), v.Name)
 	})
 	for _, v := range all {

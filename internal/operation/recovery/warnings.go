@@ -30,7 +30,7 @@ var (
 func (s groupState) restoreWarnings(opened *openedBackup, t warningTitles) []inventory.Problem {
 	var (
 		others   []inventory.Problem
-		replaced string
+		replaced string // sentences for the first warning, about the volumes of upstreams that are replaced
 	)
 	for _, desired := range s.missingVolumes {
 		if !slices.ContainsFunc(opened.Volumes, func(v backup.Volume) bool { return desired.matches(v.Identity) }) {
@@ -38,6 +38,7 @@ func (s groupState) restoreWarnings(opened *openedBackup, t warningTitles) []inv
 		}
 	}
 	for _, v := range opened.Volumes {
+		// Warn about a volume that was mounted at the time of the backup, and that is restored although the configuration no longer has it.
 		owner, _ := opened.App(v.Owner())
 		isOfUpstream := owner.Upstream != ""
 		isRestored := !isOfUpstream && !s.Excludes(v.Config[app.KeyVolume])
@@ -46,7 +47,8 @@ func (s groupState) restoreWarnings(opened *openedBackup, t warningTitles) []inv
 				"has it. It comes back as a kept volume. Mount it, or delete it if you don't need its data", v.Name, opened.snapshot.ID))
 		}
 	}
-	for _, have := range s.freshUpstreamVolumes { // the group has not run with these yet, so a restore replaces them
+	// Terraform has created these volumes of upstreams before the group. They hold only initial data, so a restore replaces them.
+	for _, have := range s.freshUpstreamVolumes {
 		if slices.ContainsFunc(opened.Volumes, func(v backup.Volume) bool { return v.Same(have.Identity()) }) {
 			replaced += fmt.Sprintf(". That replaces volume %s of its upstream, which is kept under another name", have.Name)
 		} else {

@@ -47,7 +47,8 @@ func (all Unknowns) Has(argument string) bool {
 }
 
 // AssumeUnknowns returns a copy of config in which each unknown value is replaced with its value in state, or is left out if state has none. It also returns
-// the list of those values. Write-only arguments stay unknown, because a plan needs no secrets, and so do "running" and "timeouts".
+// the list of those values. Some arguments stay unknown and are not listed: "running", "timeouts", and the write-only ones, because a plan needs no
+// secrets.
 func AssumeUnknowns(config tfsdk.Config, state tftypes.Value) (tfsdk.Config, Unknowns) {
 	var unknown Unknowns
 	written, prior := maps.Clone(entriesOf(config.Raw)), entriesOf(state)

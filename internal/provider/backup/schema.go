@@ -17,16 +17,16 @@ import (
 
 // model holds the arguments and the computed attributes of a homelabops_backup. Schema describes each of them.
 type model struct {
-	agent.Reporting
-	Repository     types.String `tfsdk:"repository"`
-	Schedule       types.String `tfsdk:"schedule"`
-	TimeZone       types.String `tfsdk:"time_zone"`
-	Keep           types.Map    `tfsdk:"keep"`
-	Check          types.Object `tfsdk:"check"`
-	UploadLimit    types.String `tfsdk:"upload_limit"`
-	Environment    types.Map    `tfsdk:"environment"`
-	Secrets        types.Map    `tfsdk:"secrets_wo"`
-	SecretsVersion types.Int64  `tfsdk:"secrets_wo_version"`
+	agent.Reporting              // the attributes that it shares with other resources that run an agent, such as ping_url and network
+	Repository      types.String `tfsdk:"repository"`
+	Schedule        types.String `tfsdk:"schedule"`
+	TimeZone        types.String `tfsdk:"time_zone"`
+	Keep            types.Map    `tfsdk:"keep"`
+	Check           types.Object `tfsdk:"check"`
+	UploadLimit     types.String `tfsdk:"upload_limit"`
+	Environment     types.Map    `tfsdk:"environment"`
+	Secrets         types.Map    `tfsdk:"secrets_wo"`
+	SecretsVersion  types.Int64  `tfsdk:"secrets_wo_version"`
 
 	Instances types.List `tfsdk:"instances"`
 }

@@ -49,11 +49,12 @@ func (r *Resource) hideSecrets(ctx context.Context, before, current *Draft) {
 	}
 
 	r.LearnSecrets(ctx, func(ctx context.Context, raw *incus.Instance) bool {
+		// The instance belongs either to this App, or to an upstream: an App that this one depends on.
 		isOwn := before != nil && raw.Config[app.KeyApp] == before.Want.App.Name
 		if isOwn && before.Want.App.SecretsVersion == "" {
 			return true // the instance was deployed without secrets
 		}
-		isInStack := raw.Config[app.KeyStack] != "" // a stack's secrets are read differently, by package stack
+		isInStack := raw.Config[app.KeyStack] != "" // only package stack can read a service's secrets, so its output is withheld here
 		return !isInStack && r.learnFromInstance(ctx, raw) && r.knowsTypeSecrets(ctx, raw, current)
 	})
 }
@@ -99,10 +100,10 @@ func (r *Resource) knowsTypeSecrets(ctx context.Context, raw *incus.Instance, cu
 	}
 
 	compared := 0
-	// spec.InPlace.Files are the files that can change without replacing the instance. learnFromInstance has already read the user-defined secrets.
+	// spec.InPlace.Files are the files that can change without replacing the instance.
 	spec := current.Render()[raw.Config[app.KeyReplica]].Spec
 	for _, f := range slices.Concat(spec.Files, spec.InPlace.Files) {
-		if !f.Secret || renderer.IsUserSecret(f) {
+		if !f.Secret || renderer.IsUserSecret(f) { // learnFromInstance has already read the user-defined secrets
 			continue
 		}
 		content, _, err := r.Connection.Engine.Instances().ReadFile(ctx, raw.Name, f.Path)
@@ -111,5 +112,5 @@ func (r *Resource) knowsTypeSecrets(ctx context.Context, raw *incus.Instance, cu
 		}
 		compared++
 	}
-	return compared > 0
+	return compared > 0 // without any comparison, nothing shows that the instance has the current secrets
 }

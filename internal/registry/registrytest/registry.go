@@ -90,6 +90,7 @@ func (r *Registry) put(server, name, kind string, document any) string {
 
 func digestOf(body []byte) string { return fmt.Sprintf("sha256:%x", sha256.Sum256(body)) }
 
+// split splits an image name into its repository and its tag or digest.
 func split(name string) (repository, reference string) {
 	if repository, digest, ok := strings.Cut(name, "@"); ok {
 		return repository, digest
@@ -131,7 +132,7 @@ func (r *Registry) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 	r.mu.Unlock()
 
 	switch {
-	case intercept != nil && intercept(w, request), request.URL.Path == "/v2/":
+	case intercept != nil && intercept(w, request), request.URL.Path == "/v2/": // already answered, or the API's version check, which only needs status 200
 	case found:
 		w.Header().Set("Docker-Content-Digest", digestOf(body))
 		_, _ = w.Write(body)

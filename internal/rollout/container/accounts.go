@@ -52,7 +52,8 @@ func (s *Setup) tempInstanceRequest() incus.InstancesPost {
 	spec, want := s.specs[0], s.Plan.Rendered[s.firstTask.Replica.Key]
 	tags := app.Tags{
 		App: s.App.Name, Type: s.App.Type, Replica: s.firstTask.Replica.Key, Generation: s.firstTask.Generation, Phase: app.Candidate,
-		Image: s.Image.Fingerprint, Version: s.Image.Version, Spec: want.Cold, InPlace: want.InPlace,
+		Image: s.Image.Fingerprint, Version: s.Image.Version,
+		Spec: want.Cold, InPlace: want.InPlace, // hashes of the settings that need a new instance, and of those that don't
 	}
 	config := map[string]string{app.KeyRun: s.ApplyID, inventory.BootKey: inventory.NoBoot, "security.protection.delete": "false"}
 	maps.Copy(config, tags.Config())
@@ -63,7 +64,7 @@ func (s *Setup) tempInstanceRequest() incus.InstancesPost {
 		}
 	}
 
-	// A device of type "none" hides a profile's device of the same name.
+	// Disable all devices except the root disk, including those from profiles: a device of type "none" hides a profile's device of the same name.
 	devices := expandedDevices(s.Site, spec)
 	for name, device := range devices {
 		if device["type"] != "disk" || device["path"] != "/" {

@@ -44,12 +44,12 @@ func (r *Record) latestIsRejected() bool {
 	return r.Rejected != nil && r.Latest.isSameImage(r.Rejected.Build)
 }
 
-// Decide returns a decision for each image of a workload. records is keyed by image name. Decide calls objection for each moved tag, to get the result
+// Decide returns a decision for each image of a workload. records is keyed by image name. Decide calls holdReason for each moved tag, to get the result
 // of Update.HoldReason for that update.
-func (p Policy) Decide(records map[string]Record, objection func(Tag) string) (all []Tag) {
+func (p Policy) Decide(records map[string]Record, holdReason func(Tag) string) (all []Tag) {
 	for _, image := range slices.Sorted(maps.Keys(records)) {
 		tag := Tag{Record: records[image], Image: image}
-		tag.ApplyRetry(p.Retry)
+		tag.ApplyRetry(p.Retry) // a new value of Retry forgets that a build was rolled back
 		if p.MinAge > 0 && tag.Moved() && !tag.latestIsRejected() {
 			tag.Latest, tag.AgeWarnings = p.newestEligible(tag, records)
 		}
@@ -57,7 +57,7 @@ func (p Policy) Decide(records map[string]Record, objection func(Tag) string) (a
 		if tag.latestIsRejected() {
 			tag.HoldReason = p.whyRejected()
 		} else if tag.Moved() {
-			tag.HoldReason = objection(tag)
+			tag.HoldReason = holdReason(tag)
 		}
 		all = append(all, tag)
 	}
@@ -152,8 +152,8 @@ func (u Update) HoldReason() string {
 // RejectFailed marks the build of a failed update as rejected, and adds an explanation to the rollout.Failure in err. It does nothing if the failure is
 // no evidence against the build, for example if the user has cancelled the apply.
 func (p Policy) RejectFailed(ctx context.Context, err error, r *Record, want plan.Request) {
-	// ErrGate and ErrSettle, the failures of health checks before and after a promotion, are listed too, because there is no rollback if some replicas
-	// have already been updated.
+	// A bad build normally ends in a rollback. But there is none if some replicas have already been updated, so ErrGate and ErrSettle count too: they are
+	// the failures of the health checks before and after a promotion.
 	buildErrors := []error{rollout.ErrRolledBack, rollout.ErrRollbackFailed, rollout.ErrGate, rollout.ErrSettle, rollout.ErrUnfitImage, rollout.ErrRehearsal}
 	blamesBuild := slices.ContainsFunc(buildErrors, func(kind error) bool { return errors.Is(err, kind) })
 	var failure *rollout.Failure
@@ -161,7 +161,7 @@ func (p Policy) RejectFailed(ctx context.Context, err error, r *Record, want pla
 		return
 	}
 
-	r.Reject(want.Expected.Digest, p.Retry)
+	r.Reject(want.Expected.Digest, p.Retry) // sets r.Rejected
 	argument := "follow_tag_retry"
 	consequence := fmt.Sprintf("The build %s is not tried again until the tag moves.", r.Rejected.Build)
 	if p.IsStack {

@@ -38,17 +38,17 @@ func (c *Checker) Await(ctx context.Context, s *Monitored, minHealthy, limit tim
 	gate, began := Gate{MinHealthy: minHealthy, Deadline: deadline}, c.Reader.Clock.Now()
 	gate.OnWait = c.progressLogger(ctx, s.Name, &gate)
 	adjuster := c.newDeadlineAdjuster(s.Name, &gate, deadline.Add(-limit), limit)
-	// A container also runs its check command by itself, and the gate's check may have to wait for its turn. Limit that wait to a third of the time that
-	// the instance has for starting, so that there is time for a second check.
+	// A container also runs its check command by itself, on a schedule that the gate's check shares, so the gate may have to wait for its turn. Limit that
+	// wait to a third of the time that the instance has for starting, so that there is time for a second check.
 	s.longestWait = max(limit-minHealthy, 0) / 3
 
-	// s.Urgent means that the replica is down until this instance passes, so it is checked more often.
+	// s.IsReplicaDown means that the replica is down until this instance passes, so it is checked more often.
 	nextInterval := func(waited time.Duration) time.Duration {
 		interval := c.Interval
 		isHealthy := !gate.Since().IsZero()
 		switch {
 		case isHealthy && s.IsReplicaDown && !c.HasRealCheck(s):
-			// The check only tests that the instance runs, which costs one request to Incus. An exit that goes unnoticed prolongs the downtime.
+			// Keep checking often: the check only tests that the instance runs, which is cheap, and an exit that goes unnoticed prolongs the downtime.
 			return min(interval, retry.CheckInterval/2)
 		case isHealthy:
 			return interval
@@ -74,6 +74,7 @@ func (c *Checker) Await(ctx context.Context, s *Monitored, minHealthy, limit tim
 		if unhealthy != nil && !IsTerminal(unhealthy) && c.Reader.Clock.Now().Sub(began) >= retry.UnwatchedStart {
 			adjuster.adjust(ctx, verdict.Evidence{IsUnhealthy: true})
 		}
+		// An instance that has never passed may run out of its startup time, or may not listen on the port that was guessed for its check.
 		if hasEverPassed := s.answered; unhealthy != nil && !hasEverPassed && !IsTerminal(unhealthy) {
 			return c.handleNeverHealthy(s, c.Reader.Clock.Now().Sub(began), unhealthy)
 		}

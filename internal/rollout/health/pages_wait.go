@@ -19,12 +19,13 @@ type pageWait struct {
 	checker   *Checker
 	target    *Monitored
 	gate      Gate
-	adjuster  *deadlineAdjuster     // nil until a check has failed
-	lastCheck time.Time             // when the latest check finished
+	adjuster  *deadlineAdjuster     // moves the gate's deadline; nil until a step has failed
+	lastCheck time.Time             // when the latest step finished
 	pageProbe *page.BackgroundProbe // the running page probe, or nil
 }
 
-// errProbeQueued means that the probe could not start because another instance holds PageSettings.Semaphore.
+// errProbeQueued means that the page probe has to wait for that of another instance. Only one runs at a time, because one App may forward a request to
+// another; see PageSettings.Semaphore.
 var errProbeQueued = errors.New("its page is asked when another one has answered")
 
 // check performs one polling step, and adjusts the gate to its result. The gate starts with a MinHealthy of zero, so it passes immediately if the first
@@ -51,22 +52,24 @@ func (w *pageWait) check(ctx context.Context) error {
 	}
 
 	// A probe that is still running or queued is merely slow. After a real failure, the pages must keep working for a while before the gate passes.
+	// If the caller can restart the instance (MayRestart), the wait gives up early instead, so that the restart comes sooner.
 	hasFailed := w.pageProbe == nil && !isQueued
 	if hasFailed && !s.MayRestart {
 		w.gate.MinHealthy = c.PageCheck.MinHealthy
 	}
 	w.adjuster.adjust(ctx, evidence)
-	if hasFailed && s.MayRestart { // give up early, because the caller will restart the instance
+	if hasFailed && s.MayRestart {
 		w.gate.Deadline = w.adjuster.began.Add(retry.ReconnectTimeout)
 	}
 	return unhealthy
 }
 
-// probe runs the instance's own health check and then the page check. It skips the own check on the first call, because the instance has just passed it.
+// probe runs the instance's own health check, and then starts or continues the page probe. It skips the own check in the first step, because the instance
+// has just passed it. It returns the observations from which the deadline is adjusted, and the reason why the instance doesn't pass yet, or nil.
 func (w *pageWait) probe(ctx context.Context) (verdict.Evidence, error) {
 	c, s := w.checker, w.target
 	var unhealthy error
-	if w.adjuster != nil {
+	if isFirstStep := w.adjuster == nil; !isFirstStep {
 		unhealthy = c.ownCheck(ctx, s)
 	}
 	if unhealthy == nil && w.pageProbe == nil {

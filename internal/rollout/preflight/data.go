@@ -92,8 +92,8 @@ func OverwriteWarnings(ctx context.Context, c PlannedChange) (all []inventory.Pr
 			continue
 		}
 		for _, f := range c.Plan.Rendered[t.Replica.Key].Spec.Files {
-			tree, pathInVolume := volume.TreeAt(t.Current, f.Path)
-			if f.Volume == "" || tree.Volume == "" {
+			tree, pathInVolume := volume.TreeAt(t.Current, f.Path) // the volume in which the old instance has this path
+			if f.Volume == "" || tree.Volume == "" {               // the file is not in a volume, after or before the update
 				continue
 			}
 
@@ -114,7 +114,7 @@ func OverwriteWarnings(ctx context.Context, c PlannedChange) (all []inventory.Pr
 				continue
 			}
 			hasOtherTypeOrSize := current.Other // not a file that the provider could have written
-			assumeSecretMatches := !noBackup
+			assumeSecretMatches := !noBackup    // in doubt, warn only if the modification would be lost for good
 			isModified := hasOtherTypeOrSize || (current.Content != f.Content && !c.mayHaveWritten(t, f.Path, current.Content, assumeSecretMatches))
 			if isModified {
 				all = append(all, inventory.Problem{WarningTitle: volume.FileReplaced, Err: fmt.Errorf("%s in volume %s has been changed there, "+
@@ -126,7 +126,7 @@ func OverwriteWarnings(ctx context.Context, c PlannedChange) (all []inventory.Pr
 }
 
 // mayHaveWritten reports whether the previous configuration may have given the file at path this content. It returns true if that configuration is
-// unknown. A secret file whose content doesn't match counts only if assumeSecretMatches is set.
+// unknown. With assumeSecretMatches, it also returns true if that configuration had a secret file at path, whatever its content.
 func (c PlannedChange) mayHaveWritten(t plan.Task, path, content string, assumeSecretMatches bool) bool {
 	before := c.Want.Prior.Config
 	return before == nil || slices.ContainsFunc(before.AppOf(t.Replica.Key).Files, func(f renderer.File) bool {

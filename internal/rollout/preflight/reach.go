@@ -24,12 +24,14 @@ type upstreamPlacement struct {
 	hasPublishedPorts bool     // published ports are reachable from other nodes
 }
 
-// ConnectsToOthers reports whether the instances of an App connect to other instances.
+// ConnectsToOthers reports whether this file's checks apply to an App: it has upstreams (Apps that it depends on), or its replicas connect to each other.
+// It is false for a service of a stack.
 func ConnectsToOthers(a renderer.App, p plan.Plan) bool {
 	return !a.IsService() && (len(a.Upstreams) > 0 || replicasFormCluster(p))
 }
 
-// replicasFormCluster reports whether an App has several replicas that connect to each other, such as the members of etcd.
+// replicasFormCluster reports whether an App has several replicas that connect to each other, such as the members of etcd. This is the software's own
+// cluster, which has nothing to do with the Incus cluster.
 func replicasFormCluster(p plan.Plan) bool {
 	replicaCount := len(p.Rendered)
 	isClusterSoftware := p.Class.AllowsRolling() && p.Class != app.ScaleOut // it has rolling updates, and its replicas are not independent
@@ -81,7 +83,8 @@ func adviceOnNetwork(network string) string {
 	return fmt.Sprintf("because it is not on network %s. Give it the same `network` as its upstream.", network)
 }
 
-// unreachableProblem returns an error with the given text if the App is new and needsDirectAccess is set, and otherwise a warning.
+// unreachableProblem returns an error with the given text if the App is new and needsDirectAccess is set, and otherwise a warning. needsDirectAccess means
+// that the App must connect to the addresses of the other instances, and can't use published ports instead.
 func (c PlannedChange) unreachableProblem(needsDirectAccess bool, text string) inventory.Problem {
 	text += "\n\nSee " + app.ManualURL + "guides/clusters.md#connect-the-nodes"
 	if isDeployed := !c.Want.Prior.New || c.Want.Prior.Replaced || c.Seen.First() != nil; isDeployed || !needsDirectAccess {
@@ -182,8 +185,8 @@ func soleNetwork(networks []string) string {
 	return networks[0]
 }
 
-// isHomelabopsNetwork reports whether a network is a homelabops_network, now or after the apply. Such a network connects the nodes, but doesn't
-// carry responses between them for clients on other networks.
+// isHomelabopsNetwork reports whether a network is a homelabops_network, now or after the apply. Such a network connects the nodes, but only for
+// the instances that are on it: it doesn't carry responses to a client on another network and node.
 func (c PlannedChange) isHomelabopsNetwork(ctx context.Context, name string) bool {
 	bridge, err := c.getNetwork(ctx, name)
 	if err != nil { // the same Terraform plan may create the network

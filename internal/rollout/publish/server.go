@@ -76,13 +76,13 @@ func (s *server) bindings(ctx context.Context, backend Backend, p app.Published)
 		all = append(all, binding)
 	}
 
-	// First add the bindings that need a relay.
+	// First add the bindings that need a relay: a proxy device without NAT, for the addresses on which NAT doesn't work.
 	hasNoAddress := !p.Address.IsValid() // p is published on all addresses, of both IP versions
 	switch address, isOnLoopback := p.Loopback(); {
 	case backend.IsService && p.Address.Is6(): // the bridge of a stack has no IPv6, so NAT can't work
 		return []app.Published{p}, nil
 	case backend.IsService && isOnLoopback && hasNoAddress && !p.Has(p.Protocol, dnsPort):
-		// One relay on [::] serves the IPv6 clients and those on 127.0.0.1. It can't have the DNS port, which the DNS servers of the bridges use.
+		// One relay on [::] serves the IPv6 clients and those on 127.0.0.1. That is not possible for the DNS port, on which the bridges' DNS servers listen.
 		add(netip.IPv6Unspecified())
 	case isOnLoopback && !backend.VM:
 		add(address)
@@ -131,8 +131,9 @@ func (s *server) natAddresses(ctx context.Context, backend Backend, p app.Publis
 		return []netip.Addr{p.Address}, nil
 	}
 
-	// Listen on the wildcard address only if that is safe. It includes the addresses of managed bridges, where their DNS and DHCP servers listen. In
-	// Incus 7.0.1, 7.2 and 7.3, it even captures connections that only pass through the host.
+	// Listen on the wildcard address unless one of these makes it unsafe:
+	//   - In Incus 7.0.1, 7.2 and 7.3, it also captures connections that only pass through the host.
+	//   - For the DNS and DHCP ports, it would capture the requests to the DNS and DHCP servers of the managed bridges.
 	hasWildcardFix := info.HasExtension(incus.RecommendedExtension)
 	if hasWildcardFix && !p.Has(p.Protocol, dnsPort) && !p.HasDHCP() {
 		return []netip.Addr{wildcard}, nil
@@ -140,7 +141,7 @@ func (s *server) natAddresses(ctx context.Context, backend Backend, p app.Publis
 
 	// Otherwise, listen on each address of the host outside managed bridges. That requires knowing the node.
 	if info.Environment.ServerClustered && backend.Node == "" {
-		return nil, nil
+		return nil, nil // no error: the addresses are determined once the node is chosen
 	}
 	addresses, err := s.addressesOf(ctx, backend.Node)
 	if err != nil {
@@ -169,7 +170,7 @@ func (s *server) checkNAT(ctx context.Context, info *incus.Server, devices map[s
 	}
 	const instead = "Use a managed bridge such as incusbr0, or reach the App at its own address or through the argument endpoint"
 
-	var usableNIC, unusableNIC string
+	var usableNIC, unusableNIC string // a bridged NIC whose gateway is the host, and one whose gateway isn't
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
 		nic := devices[name]
 		if nic["type"] != "nic" || nic[key] == "none" {

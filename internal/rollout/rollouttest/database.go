@@ -33,7 +33,9 @@ const accessFile = "/etc/database/access"
 
 // Database simulates software that has one writer, and that must convert its data for a new major version, such as PostgreSQL. The running
 // servers of a major version replicate synchronously. If they have no writer, they elect the one with the most rows, even if a stopped server
-// has more. Clients write a row whenever the engine calls the App type. Database reports a violation if:
+// has more. Database is also the App type, and a simulated client writes a row whenever the engine calls Healthy, Reload or Promote.
+//
+// Database reports a violation, which fails the test, if:
 //   - a version starts on the data of another major version
 //   - two writers accept clients at the same time
 //   - clients reach a writer that lacks a row
@@ -152,7 +154,7 @@ func (d *Database) Join(_ context.Context, c renderer.Cluster) error {
 	return d.writeData(i, volumeData{major: majorOf(i)})
 }
 
-// Promote implements renderer.Renderer.
+// Promote implements renderer.Renderer. If the old instance (Blue) is the writer, the new one (Green) takes over that role.
 func (d *Database) Promote(_ context.Context, h renderer.Handover) error {
 	d.simulateWrite()
 	d.mu.Lock()
@@ -179,7 +181,7 @@ func majorOf(i incus.Instance) int {
 	return major
 }
 
-// runsServer reports whether an instance belongs to the database, and is not the helper of an upgrade.
+// runsServer reports whether an instance belongs to the database, and is not the temporary instance in which a major upgrade converts the data.
 func (d *Database) runsServer(i incus.Instance) bool {
 	return i.Config[app.KeyType] == d.Type().Name && i.Config[app.KeyUpgrade] != string(app.Helper)
 }
@@ -262,7 +264,7 @@ func (d *Database) simulateWrite() {
 	if writer.rows < d.rows {
 		d.sim.Violated("rows are lost: %s (%s) accepts clients with %d of %d rows", writer.Name, writer.Config[app.KeyVersion], writer.rows, d.rows)
 	}
-	if !d.mayLoseWrites(writer.Instance) {
+	if !d.mayLoseWrites(writer.Instance) { // write only rows that must survive, so that a permitted loss causes no violation
 		writer.rows++
 		d.rows = writer.rows
 	}
@@ -283,6 +285,7 @@ func (d *Database) mayLoseWrites(i incus.Instance) bool {
 		return false
 	}
 
+	// A rollback is possible while i is not promoted, or while the instance that it replaces still exists.
 	isRollbackTarget := func(other incus.Instance) bool {
 		return d.runsServer(other) && other.Config[app.KeyReplica] == i.Config[app.KeyReplica] && other.Name != i.Name && majorOf(other) == majorOf(i)
 	}
@@ -370,6 +373,7 @@ func (s *Sim) CheckDatabase(version string) {
 		s.Violated("the instances are %q, want %q", got, want)
 	}
 
+	// The App's endpoint is implemented as an Incus network forward.
 	forward, _ := s.Server.Forward(incustest.DefaultNetwork, Listen)
 	isTarget := func(name string) bool { return s.Server.Address(name) == forward.Ports[0].TargetAddress }
 	if len(forward.Ports) == 0 || !slices.ContainsFunc(s.Names(), isTarget) {

@@ -10,8 +10,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// This file edits the rules of an OVN load balancer in memory. A rule is a listen port with its targets (backends). The description of each target
-// identifies its instance by name and generation, the number that increases with each replacement of a replica.
+// This file edits the rules of an OVN load balancer in memory. A rule is a listen port with its targets. Incus calls a target a backend, and the two
+// words mean the same here. The description of each target identifies its instance by name and generation, the number that increases with each replacement
+// of a replica.
 
 // withBackend adds an instance as a target to the rule for each of its ports, and creates the rules that are missing. It changes nothing if the
 // instance has no address of the load balancer's IP version.
@@ -57,8 +58,8 @@ func isTargetOf(instances ...*inventory.Instance) func(inventory.Target) bool {
 }
 
 // backendID returns the name of an instance including its generation, such as "web-0-g2", which stays the same if the instance is renamed. It also
-// distinguishes a new instance from an old one with the same name and address. That matters because Incus attaches a health check to an instance
-// only when the load balancer changes.
+// distinguishes a new instance from an old one with the same name and address, so that a replacement always changes the load balancer. Without a change,
+// Incus would not attach its health check to the new instance.
 func backendID(i *inventory.Instance) string {
 	suffix := app.WithGeneration("", i.Tags.Generation)
 	return strings.TrimSuffix(i.Name, suffix) + suffix
@@ -74,11 +75,12 @@ func offlineInstances(a inventory.App) (all []*inventory.Instance) {
 
 func isDrainingRule(r inventory.Rule) bool { return r.Description == inventory.Draining }
 
-// withDraining applies change to the rules that clients use, and maintains one additional rule for draining. That rule, on a port that no client
-// uses, lists the TCP backends that get no new connections but are still running. OVN would cut their open connections if they were not a backend of
-// any port. A new draining rule has no port yet; it gets a free one when the rules are written.
+// withDraining applies change to those of the App's rules (ours) that clients use, and maintains one additional rule for draining.
+//
+// OVN cuts the open connections of an instance that is no longer a target of any rule. The draining rule prevents that: on a port that no client uses, it
+// lists the TCP targets that get no new connections but are still running. A new draining rule gets a free port only when the rules are written.
 func withDraining(ours []inventory.Rule, isRunning func(inventory.Target) bool, change func([]inventory.Rule) []inventory.Rule) []inventory.Rule {
-	// Start with all running TCP backends, and then drop those that still serve clients after the change.
+	// Start with all running TCP targets, and then drop those that still serve clients after the change.
 	drain := inventory.Rule{Protocol: "tcp", Description: inventory.Draining}
 	for _, r := range ours {
 		if isDrainingRule(r) {

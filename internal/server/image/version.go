@@ -17,7 +17,7 @@ import (
 )
 
 // This file determines the version of the software in an image, and checks it against the App's `version` argument and the version that the App runs
-// now.
+// now. A build is one of the images that a tag has pointed to. With follow_tag, the App is updated to each new build of its tag. Kind is the App's type.
 
 // ubuntuRelease matches a version label that an image has inherited from an Ubuntu base image, such as "24.04". Only the format distinguishes it from
 // the application's own version: Ubuntu's other labels change between releases, and an image may overwrite any of them.
@@ -69,7 +69,8 @@ func officialVersion(repository string, config *app.ImageConfig) string {
 func (s *lookup) resolveVersion(found *incus.Image) (text string, isFromBuild bool) {
 	for _, i := range s.Seen.Instances() {
 		isSameBuild := i.Tags.Image == s.image.Fingerprint && i.Tags.Digest == s.image.Digest
-		if s.Plan.ReadsVersion && i.Tags.OwnVersion && isSameBuild {
+		wasReadFromBuild := i.Tags.OwnVersion
+		if s.Plan.ReadsVersion && wasReadFromBuild && isSameBuild {
 			return i.Tags.Version, true
 		}
 	}
@@ -88,7 +89,7 @@ func FitsTag(ref version.Image, declared string) bool {
 	return declared != "" && (ref.Version == "" || version.SameMajor(noPolicy, ref.Version, declared))
 }
 
-// CheckUpgrade returns an error if the policy forbids replacing instances of version from with version to. It also returns an error if the step
+// CheckStep returns an error if the policy forbids replacing instances of version from with version to. It also returns an error if the step
 // needs a major upgrade, and none is planned. Unknown versions are allowed.
 func CheckStep(policy *version.Policy, from, to string, plansMajorUpgrade bool) error {
 	switch v := version.CheckStep(policy, from, to); {
@@ -111,7 +112,7 @@ func (s *lookup) versionProblems(ctx context.Context) []inventory.Problem {
 
 	_, isReliable := s.Kind.(renderer.VersionReader)
 	inImage := Version(s.Kind, s.repository(), s.image.Config)
-	if s.image.Config == nil {
+	if s.image.Config == nil { // the registry's description of the image is not available
 		inImage = s.versionOnServer(ctx, s.image.Fingerprint)
 	}
 	if inImage == "" {
@@ -131,6 +132,7 @@ func (s *lookup) versionProblems(ctx context.Context) []inventory.Problem {
 	// The configured version comes from the `version` argument, unless it is the version in the image tag.
 	fromArgument := s.App.Version != s.parsedName.VersionFor(s.Kind.Type().Versions) && s.App.Version != s.parsedName.Version
 	argumentIsWrong := majorDiffers && fromArgument && isReliable
+	// A wrong argument is an error, unless the image is pinned to a fingerprint, or the App already runs the major version that is in the image.
 	if isPinned := s.PinnedFingerprint != ""; argumentIsWrong && !isPinned && !s.runsSameMajor(ctx, inImage) {
 		return problem(asError, fmt.Errorf("it contains version %s, but `version` is %q. Correct `version`, or choose another image", inImage, s.App.Version))
 	}

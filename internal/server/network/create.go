@@ -13,9 +13,13 @@ import (
 
 // This file creates the bridges that a stack's layout needs and the server lacks. Each write to a bridge takes Incus about a second, so a new bridge
 // is created with its complete configuration: addresses, peers, hub and firewall rules.
+//
+// Peers are the bridges that have a Compose network in common, and a hub holds the firewall rules and DNS names for the peers in other stacks. The roster
+// is the stored index of the project's bridges. The methods have v by value, so their changes to it don't reach the caller.
 
 // hubsForNewBridges returns the hubs that the missing bridges will use, keyed by name.
 func (v stackView) hubsForNewBridges() map[string]hub {
+	// Add the missing bridges as placeholders without a subnet, to find out which hubs the roster would assign to them.
 	v.desiredBridges = slices.Clone(v.desiredBridges)
 	for _, b := range v.bridgesToCreate {
 		v.desiredBridges = append(v.desiredBridges, v.newBridge(b, netip.Prefix{}))
@@ -51,7 +55,8 @@ func (v stackView) ensureHubs(ctx context.Context) (hubBridges, error) {
 
 // createMissing creates the missing bridges and their hubs. The caller must hold the Lock.
 func (v stackView) createMissing(ctx context.Context) error {
-	// Another stack may already be on a shared Compose network without being in the roster yet, so look for bridges that the roster lacks.
+	// No hub is needed if the roster shows no other stack on the shared Compose networks. But such a stack may be missing from the roster, so look for its
+	// bridges before relying on that.
 	if len(v.hubsForNewBridges()) == 0 && v.layout.IsShared(v.Owner) {
 		const readUnlisted = true
 		if err := v.computeRosters(ctx, readUnlisted); err != nil {
@@ -69,6 +74,7 @@ func (v stackView) createMissing(ctx context.Context) error {
 		}
 	}
 
+	// Another apply may take the same subnet at the same moment. The function then returns the bridge that has failed, and is called again.
 	return v.createWithRetry(ctx, func(used usedSubnets) (incus.Network, error) {
 		planned, err := v.withPlannedBridges(ctx, used)
 		if err != nil {
@@ -124,7 +130,7 @@ func (v stackView) newBridge(b Bridge, subnet netip.Prefix) bridgeState {
 
 // createBridge creates a bridge. It creates the ACL first, because the bridge's config refers to it.
 func (v stackView) createBridge(ctx context.Context, s bridgeState, hubs hubBridges) error {
-	if s.Type == "bridge" {
+	if s.Type == "bridge" { // not an OVN overlay
 		if err := v.ensureACL(ctx, s); err != nil {
 			return err
 		}

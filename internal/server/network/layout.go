@@ -27,16 +27,16 @@ type Access struct {
 	Networks map[string][]string `json:"networks,omitempty"`
 	// Internal restricts the service to those networks.
 	Internal bool `json:"internal,omitempty"`
-	// Sealed, together with Internal, removes the route out of the bridge. An ACL is not enough for a sandbox, because Incus always lets DNS queries
-	// to the name servers of other bridges pass.
+	// Sealed, together with Internal, removes the route out of the bridge. It is for sandboxes, the isolated copies of a stack. An ACL is not enough for
+	// them, because Incus always lets DNS queries to the name servers of other bridges pass.
 	Sealed bool `json:"-"`
 	// Address is the service's ipv4_address, if it has one.
 	Address netip.Addr `json:"address,omitzero"`
-	// NeedsItsSubnet means that the service needs the subnet of Bridge.Gateway. Otherwise, a free subnet is used if that one is taken.
+	// NeedsItsSubnet means that the service needs exactly the subnet of Bridge.Gateway. Without it, any free subnet will do if that subnet is taken.
 	NeedsItsSubnet bool `json:"exact,omitempty"`
 
 	// HasFixedAddress gives each replica a fixed address, so that DNS and firewall rules don't depend on its instance or node. The remaining fields require
-	// Addressed.
+	// HasFixedAddress.
 	HasFixedAddress bool `json:"addressed,omitempty"`
 	HasPooledNames  bool `json:"pooled,omitempty"` // the service's names resolve to all replicas that are serving
 	HasSpareAddress bool `json:"spare,omitempty"`  // each replica has a second address, for a new instance that runs alongside the old one
@@ -119,7 +119,7 @@ func Assign(groups []Group, current map[string]Bridge) map[string]Bridge {
 	if mustMove {
 		next = Bridge{Generation: next.Generation + 1}
 		kept = nil
-		old = nil
+		old = nil // so that no bridge is reused below
 	}
 
 	// A group without a bridge reuses a vacant bridge with the right subnet, or else gets a new one.

@@ -16,6 +16,9 @@ import (
 
 // This file reads the state that an apply works with. stackBridges is the current state of a stack's bridges. stackView adds the desired state: which
 // bridges to create, update or delete for a layout, and what the roster should contain afterwards.
+//
+// The layout lists the stack's services with their bridges, and the roster is the stored index of all bridges in the project. A hub holds the firewall rules
+// and DNS names that connect a bridge to other stacks. A legacy bridge is from a release without hubs, and holds those itself.
 
 // stackBridges holds the existing bridges of one stack, and the information on other bridges that is available without reading each of them.
 type stackBridges struct {
@@ -98,11 +101,11 @@ type stackView struct {
 	layout          Layout
 	instances       inventory.Project // all instances; those on the stack's bridges include their runtime state
 	nodes           fleet.Fleet       // read only if there are fixed addresses or legacy bridges
-	desiredBridges  []bridgeState     // existing bridges with their desired members, including those that are kept only for other instances
-	bridgesToCreate []Bridge          // bridges to create
+	desiredBridges  []bridgeState     // the existing bridges that stay, with their desired members
+	bridgesToCreate []Bridge          // the layout's bridges that are missing, or whose creation was interrupted
 	bridgesToDelete []string          // names of the bridges to delete
 	validRoster     roster            // the entries of the stored roster that are still valid
-	desiredRoster   roster            // the desired roster
+	desiredRoster   roster            // what the roster should contain after the apply
 }
 
 // readView reads the stack's bridges and instances, and computes the desired state for a layout.
@@ -173,9 +176,10 @@ func (v *stackView) classifyBridge(ctx context.Context, current bridgeState, rem
 		return nil
 	}
 
+	// The bridge exists, so it moves from bridgesToCreate to desiredBridges.
 	s := bridgeState{current.Network, v.layout.summarize(v.bridgesToCreate[at])}
 	s.UsesHubs = switchToHubs || !current.isLegacy()
-	s.Addressing, err = v.allocate(ctx, current, v.layout.membersOn(v.bridgesToCreate[at]))
+	s.Addressing, err = v.allocate(ctx, current, v.layout.membersOn(v.bridgesToCreate[at])) // the members' fixed addresses
 	v.desiredBridges = append(v.desiredBridges, s)
 	v.bridgesToCreate = slices.Delete(v.bridgesToCreate, at, at+1)
 	return err
@@ -199,8 +203,10 @@ func (v *stackView) computeRosters(ctx context.Context, readUnlisted bool) error
 		return err
 	}
 	if isOutdated {
-		v.validRoster = roster{}
+		v.validRoster = roster{} // trust no entry, and read all bridges again
 	}
+
+	// Read the networks that are named like a stack's bridge, with a hash at the end, and that are neither in the roster nor this stack's own.
 	found, err := v.readWhere(ctx, func(name string) bool {
 		_, isKnown := v.validRoster[name]
 		isOwn := slices.ContainsFunc(v.existingBridges, func(s bridgeState) bool { return s.Name == name })
@@ -231,8 +237,9 @@ func (v stackView) withDesiredBridges(others roster) roster {
 	return next
 }
 
-// rosterIsOutdated reports whether a release without hubs has rewritten bridges that are in the roster. Such a release rewrites all bridges of a
-// shared Compose network, so it is enough to check one peer on each network.
+// rosterIsOutdated reports whether a release without hubs has rewritten bridges that are in the roster. Such a release doesn't update the roster. It shows
+// as a legacy bridge that has an entry in the roster. That release rewrites all bridges of a shared Compose network, so it is enough to check the stack's
+// own bridges, and one bridge of another stack (a peer) on each network.
 func (v stackView) rosterIsOutdated(ctx context.Context) (bool, error) {
 	samples := map[string]string{} // one peer for each Compose network
 	for _, s := range slices.Concat(v.existingBridges, v.desiredBridges) {

@@ -14,9 +14,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// This file handles the restore points of a single replica, which are taken when the replicas of an App are updated one by one. They need no journal,
-// because the instances show whether the data may have to be restored: the old instance is suspended (stopped, but kept for a rollback), or a
-// replica's first instance has the tag app.KeyFound, which names the snapshots of the data that it found in its volumes.
+// This file handles the restore points of a single replica, which are taken when the replicas of an App are updated one by one. The alternative is a
+// "joint" restore point of several Apps that stop together, whose restore is tracked in a record called the journal.
+//
+// A single replica needs no journal, because its instances show whether the data may have to be restored:
+//   - In an update, the old instance is suspended: stopped, but kept for a rollback.
+//   - A replica's first instance has the tag app.KeyFound, which names the snapshots of the data that was already in its volumes.
 //
 // In this file, set is the replica's volumes as its new instance uses them.
 
@@ -67,8 +70,9 @@ func (c PlannedApp) BeforeInheriting(set *volume.Set, last plan.Build, next Next
 	return p
 }
 
-// SuspensionVolumes returns the information to store on an old instance when it is suspended, so that a rollback knows which of its volumes to restore. The
-// volumes of a joint restore point all count as untouched here, because the journal restores them.
+// SuspensionVolumes returns the information to store on an old instance when it is suspended, so that a rollback knows which of its volumes to restore.
+// Untouched lists the devices that RestoreOldData need not restore. For a joint restore point that is all of them, because they are restored together with
+// the other Apps' volumes instead.
 func (p Point) SuspensionVolumes(old *inventory.Instance) instance.Volumes {
 	devices := slices.Sorted(maps.Keys(old.Mounts))
 	if p.IsJoint {
@@ -89,7 +93,8 @@ func (s *Store) DeleteBefore(ctx context.Context, old *inventory.Instance, set *
 }
 
 // findReplicaPoint returns one replica's part of the named restore point: the snapshots on the volumes of instance i and of set, either of which may be nil. It
-// searches nowhere else, because other replicas have snapshots of the same name, and spares may have outdated ones.
+// searches nowhere else, because other replicas have snapshots of the same name, and spares (volumes kept only for their snapshots) may
+// have outdated ones.
 //
 // It also returns the restorable volumes of i, keyed by device name.
 func (s *Store) findReplicaPoint(
@@ -131,10 +136,9 @@ func restorableVolume(i *inventory.Instance, device string, stored volume.Stored
 	return v
 }
 
-// RestoreOldData restores the data of the suspended instance old during a rollback. It returns an error if a snapshot is missing.
-//
-// set is nil if the instance is going to be deleted. A missing snapshot then causes only a warning, and the restore point is deleted after the
-// restore.
+// RestoreOldData restores the data of the suspended instance old during a rollback. There are two cases:
+//   - set is not nil: old will run again. A missing snapshot of a volume that the new instance could have damaged is an error. The restore point stays.
+//   - set is nil: old is going to be deleted. A missing snapshot causes only a warning, and the restore point is deleted after the restore.
 func (s *Store) RestoreOldData(ctx context.Context, old *inventory.Instance, set *volume.Set) error {
 	raw, _, err := s.Incus.UseTarget(anyNode).GetInstance(ctx, old.Name)
 	if err != nil {
@@ -142,8 +146,8 @@ func (s *Store) RestoreOldData(ctx context.Context, old *inventory.Instance, set
 	}
 	suspension, _, _ := inventory.SuspensionOf(raw)
 	if isJoint := suspension.Point != ""; isJoint || !inventory.IsSuspended(raw) {
-		// In a joint rollout, the journal restores all volumes at once. If old isn't suspended, either no new instance has used its volumes, or old
-		// has run on them since.
+		// A joint restore point is restored as a whole, elsewhere. If old isn't suspended, there is nothing to undo: either no new instance has used its
+		// volumes, or old has run on them since.
 		return nil
 	}
 
@@ -168,6 +172,7 @@ func (s *Store) RestoreOldData(ctx context.Context, old *inventory.Instance, set
 	if err := s.Restore(ctx, p, p.Volumes); err != nil || keepsOld || len(p.Volumes) == 0 {
 		return err
 	}
+	// Record the restore before deleting the snapshots, so that a repeated rollback doesn't miss them.
 	if err := s.Instances.MarkRestored(ctx, old); err != nil {
 		return fmt.Errorf("could not update the provider's metadata on %s: %w", old.Name, err)
 	}
@@ -187,8 +192,8 @@ func (s *Store) missingError(v Volume, snapshot string) error {
 		"Then run `incus storage volume snapshot create %s %s %s%s` and apply again", missingText(v, snapshot), v.Pool, v.Name, snapshot, project)
 }
 
-// RestoreFoundData restores the data that existed before a replica's first instance started, and then deletes the temporary restore point of that data,
-// taken. first is nil if the instance is already gone.
+// RestoreFoundData restores the data that existed before first, a replica's first instance, started. It then deletes taken, the temporary restore point
+// from BeforeFirst. first is nil if the instance is already gone.
 //
 // taken.Volumes lists the volumes that this apply has snapshotted. RestoreFoundData clears the list once they are restored.
 func (s *Store) RestoreFoundData(ctx context.Context, taken *Point, first *inventory.Instance, set *volume.Set) error {

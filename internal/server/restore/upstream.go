@@ -57,6 +57,7 @@ func (c PlannedApp) sharingProblems() []inventory.Problem {
 	}
 
 	// Check whether another App owns this App.
+	// owners reflects the existing instances, so an owner only counts if it still uses the upstream after this Terraform plan.
 	if owner := owners[self]; slices.Contains(uses[owner], self) {
 		if c.Plan.RestorePoint != "" {
 			all = append(all, inventory.Refusal("the data of this App belongs to App %[1]q (restore = true), and must not be restored without it. "+
@@ -78,7 +79,7 @@ func (c PlannedApp) sharingProblems() []inventory.Problem {
 	return all
 }
 
-// upstreamProblems returns an error if the data of the owned upstream a can't be restored. If the change takes a restore point, it also checks the
+// upstreamProblems returns a problem if the data of the owned upstream a can't be restored. If the change takes a restore point, it also checks the
 // free space, and warns about data that a rollback would miss or discard.
 func (s *Store) upstreamProblems(ctx context.Context, c PlannedApp, a inventory.App) ([]inventory.Problem, error) {
 	refuse := func(format string, args ...any) ([]inventory.Problem, error) {
@@ -90,7 +91,8 @@ func (s *Store) upstreamProblems(ctx context.Context, c PlannedApp, a inventory.
 	}
 	i, wanted := newestInstance(a), c.upstreamVolumes(a)
 	if i == nil || wasInterrupted(a) {
-		return nil, nil // another check reports a missing upstream
+		// Another check reports a missing upstream. An interrupted one gets here only if the same Terraform run applies it first.
+		return nil, nil
 	}
 
 	volumes, cache := volumesOf(a, renderer.App{AppSpec: renderer.AppSpec{Volumes: wanted}}), s.newVolumeCache()
@@ -105,6 +107,7 @@ func (s *Store) upstreamProblems(ctx context.Context, c PlannedApp, a inventory.
 		}
 	}
 
+	// In a joint rollout, the App and its owned upstreams stop together for one restore point.
 	if takesPoint := c.Plan.Joint; !takesPoint {
 		return nil, nil
 	}
@@ -157,14 +160,15 @@ func (s *Store) isClustered(c PlannedApp, a inventory.App) bool {
 	if want, known := c.Want.Others.Upstreams[a.Name]; known {
 		if kind, err := s.Types.Get(want.App.Type); err == nil {
 			class, _ := plan.ClassOf(kind, want.App)
-			return class.AllowsRolling() // old and new instances run together
+			return class.AllowsRolling() // only such software lets old and new instances run together
 		}
 	}
 	i := newestInstance(a)
 	if i == nil {
 		return false
 	}
-	// The upstream's configuration is unknown, so go by its instance names: only those of a cluster contain the generation.
+	// The upstream's configuration is unknown, so go by its type and its instance name. The name contains the generation only if old and new instances
+	// run together.
 	kind, err := s.Types.Get(i.Tags.Type)
 	isSingle := len(a.Replicas) == 1
 	return err == nil && kind.Type().Class.AllowsRolling() && i.Name == app.InstanceName(a.Name, isSingle, i.Tags.Replica, i.Tags.Generation)

@@ -22,7 +22,7 @@ import (
 // later one, Incus can neither list nor delete it. The provider then performs an exchange:
 //   - It clones the wanted snapshot into a new volume.
 //   - It detaches the original from its instances and renames it. The original becomes a spare, a volume that is kept only for its snapshots.
-//   - It gives the clone the original's name and tags, and attaches it to the instances.
+//   - It gives the clone the original's name and tags (the provider's config keys), and attaches it to the instances.
 
 // keyExchange is the tag on an instance whose volume is detached for an exchange. Its value is an exchangeRecord as JSON.
 const keyExchange = inventory.ExchangeKey
@@ -58,7 +58,7 @@ func (s *Store) exchange(ctx context.Context, place inventory.Location, volume s
 	if err != nil {
 		return err
 	}
-	// The name of a spare contains the time in seconds. If it is taken, wait for the next second.
+	// The name of a spare contains the time in seconds. If that name is taken, wait for the next second.
 	if _, _, err := client.GetStoragePoolVolume(ctx, pool, s.timestampedName(volume)); err == nil {
 		if err := s.Clock.Sleep(ctx, time.Second); err != nil {
 			return err
@@ -66,7 +66,7 @@ func (s *Store) exchange(ctx context.Context, place inventory.Location, volume s
 	}
 
 	x := exchangeRecord{Pool: pool, Volume: volume, Clone: s.tempCopyName(volume), Spare: s.timestampedName(volume)}
-	origin := tag(placeOf(pool, have.Location)) // "pool" or "pool@node"
+	origin := tag(placeOf(pool, have.Location)) // the original's location as the value of a tag: "pool" or "pool@node"
 	config := inventory.Patched(have.Config, map[string]string{app.KeyCopyOf: origin, app.KeyPhase: string(app.Copying)})
 	if err = s.delete(ctx, client, pool, x.Clone); err == nil { // an earlier attempt may have left a clone behind
 		err = s.CloneSnapshot(ctx, place, from, incus.StorageVolume{Name: x.Clone, Description: have.Description, Config: config})
@@ -143,7 +143,7 @@ func (s *Store) swapNames(ctx context.Context, client Incus, x exchangeRecord, d
 	if err == nil {
 		err = client.RenameStoragePoolVolume(ctx, x.Pool, x.Volume, x.Spare)
 	}
-	if err != nil && !errors.Is(err, incus.ErrNotFound) {
+	if err != nil && !errors.Is(err, incus.ErrNotFound) { // if the original isn't found, it has already been renamed
 		return err
 	}
 	return client.RenameStoragePoolVolume(ctx, x.Pool, x.Clone, x.Volume)

@@ -15,13 +15,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// This file creates volumes that are filled from another source, such as a backup or an import. Until such a partial volume is complete, it has a
-// temporary name and no tags, so that no apply can start an instance on incomplete data.
+// This file creates volumes that are filled with existing data, such as a backup or an import. Until such a partial volume is complete, it has a
+// temporary name and no tags (the config keys that tie a volume to its App), so that no apply can start an instance on incomplete data.
 
 const (
 	partialPrefix = "homelab-ops-partial-"
-	// unusedKey is an obsolete tag that Set.Provide removes. Release b3915cf7 set it on an imported volume until the first instance was created, and
-	// would delete a volume that still has it.
+	// unusedKey is an obsolete tag of imported volumes. Release b3915cf7 set it until the first instance was created. That release would delete a volume
+	// that still has the tag, so Set.Provide removes the tag.
 	unusedKey = app.TagPrefix + "unused"
 )
 
@@ -41,7 +41,7 @@ type Partial struct {
 
 // PartialOf returns the Partial for importing data into v, which must be a volume that belongs to a stack (a common volume).
 func (s *Store) PartialOf(v renderer.Volume, at inventory.Location) Partial {
-	config := inventory.Patched(commonTags(v), map[string]string{app.KeyRun: s.Run})
+	config := inventory.Patched(commonTags(v), map[string]string{app.KeyRun: s.Run}) // s.Run is the ID of this apply
 	return Partial{Location: at, Owner: v.Common.Owner, FinalName: v.Common.Name(), Config: config}
 }
 
@@ -110,10 +110,10 @@ func (s *Store) CanResume(ctx context.Context, p Partial) (bool, error) {
 
 // createPartial creates the volume under its temporary name, unless it can be resumed. It leaves out the tags, so that no App finds the volume yet.
 func (s *Store) createPartial(ctx context.Context, p Partial) error {
-	switch begun, err := s.CanResume(ctx, p); {
+	switch canResume, err := s.CanResume(ctx, p); {
 	case err != nil:
 		return err
-	case begun: // update the size, because the earlier attempt may have run out of space
+	case canResume: // update the size, because the earlier attempt may have run out of space
 		return s.setTags(ctx, s.at(p.Location), p.Pool, p.Name(), map[string]string{"size": p.Config["size"]})
 	case p.Source != "": // an attempt from another source may have left the volume behind
 		if err := s.Discard(ctx, p.Location, p.Name()); err != nil {
@@ -149,8 +149,8 @@ func (s *Store) DeletePartials(ctx context.Context, owner string) error {
 // IsPartialOf reports whether name is the temporary name of a partial volume of the given App or stack.
 func IsPartialOf(owner, name string) bool { return strings.HasPrefix(name, partialPrefixFor(owner)) }
 
-// MarkCopied records that the server has finished copying data into p, by removing the phase app.Copying. While a volume has that phase, deleting it
-// first waits for all copy operations in the project.
+// MarkCopied is for a partial volume that is created as a clone instead of by FillAll, as during a backup. Such a clone has the phase tag app.Copying, with
+// which deleting it would first wait for all copy operations in the project. MarkCopied removes that tag once the copy is complete.
 func (s *Store) MarkCopied(ctx context.Context, p Partial) error {
 	return s.setTags(ctx, s.at(p.Location), p.Pool, p.Name(), map[string]string{app.KeyPhase: ""})
 }

@@ -16,15 +16,15 @@ import (
 // This file provides the volumes for returning a clustered App, such as a replicated database, to a restore point. A new cluster is formed beside the
 // old one, and its members start on clones of the restore point's volumes, which are called seeds.
 //
-// A seed belongs to no App, so that nothing mounts or deletes it. It keeps the tags that name its replica and its configured volume, and app.KeyPoint
-// describes its restore point.
+// A seed belongs to no App, so that nothing mounts or deletes it. Of its tags (the provider's config keys), it keeps those that name its replica and its
+// configured volume, and app.KeyPoint describes its restore point. "Cluster" in this file always means the App's cluster, not that of Incus.
 
-// SeedFor changes the description of a volume that is yet to be filled, so that it becomes a seed instead of a replica's regular volume. point is the
-// name of the seed's restore point, and tag is the value for app.KeyPoint.
-func SeedFor(p Partial, point, tag string) Partial {
-	tags := map[string]string{app.KeyPoint: tag, app.KeyReplica: p.Config[app.KeyReplica], app.KeyVolume: p.Config[app.KeyVolume]}
+// SeedFor changes p, a volume that is yet to be filled, so that it becomes a seed instead of a replica's regular volume. pointName is the name of the
+// seed's restore point, and pointRecord is the value for app.KeyPoint.
+func SeedFor(p Partial, pointName, pointRecord string) Partial {
+	tags := map[string]string{app.KeyPoint: pointRecord, app.KeyReplica: p.Config[app.KeyReplica], app.KeyVolume: p.Config[app.KeyVolume]}
 	p.Config = inventory.Patched(Untagged(p.Config), tags)
-	p.FinalName = withSuffix(p.FinalName, "-"+point)
+	p.FinalName = withSuffix(p.FinalName, "-"+pointName)
 	return p
 }
 
@@ -38,7 +38,8 @@ func (s *Store) Seed(seeds []Stored) {
 	}
 }
 
-// Restored reports whether any of the volumes that an earlier cluster has left, as found by Store.Adopt, was restored from a backup.
+// Restored reports whether the new cluster starts on data from a backup. That data is not in seeds, but in existing volumes of the App, which Store.Adopt
+// has found.
 func (s *Store) Restored() bool { return s.restored }
 
 // seedNode returns the node that stores the replica's seeds, or "" if there is none.
@@ -81,7 +82,7 @@ func (s *Set) cloneSeed(ctx context.Context, seed Stored, v Volume, clone incus.
 func (s *Store) Activate(ctx context.Context, i *inventory.Instance) error {
 	owned, err := s.RestorableOf(ctx, i)
 	for _, v := range owned {
-		if err == nil && v.Config[app.KeyPhase] != "" {
+		if err == nil && v.Config[app.KeyPhase] != "" { // a volume without a phase needs no change
 			err = s.setPhase(ctx, s.at(v.Location), v.Pool, v.Name, app.Active)
 		}
 	}

@@ -19,14 +19,15 @@ import (
 )
 
 // This file converts configs, secrets and single mounted files. The provider reads them on the machine that runs Terraform, and copies their content
-// into the instance.
+// into the instance. c.Sources gets a digest of each, so that a plan can name the files that have changed.
 
 // readFile returns f with the content of the file at the path local. The executable bit is the only permission that it copies, because Git stores no
 // others, and every clone of a repository should produce the same plan.
 func (c *converter) readFile(local string, f renderer.File) (renderer.File, error) {
 	content, err := c.read(local, MaxTotalSize)
-	info, _ := os.Stat(local)
+	info, _ := os.Stat(local) // c.read has already reported a missing file
 	const ownerMayExecute = 0o100
+	// A stack that was created before OptionsLevel doesn't use looksExecutable, because a changed mode would replace its instances.
 	isExecutable := err == nil && info != nil && (info.Mode()&ownerMayExecute != 0 || (c.levelAtLeast(OptionsLevel) && looksExecutable(runtime.GOOS, content)))
 	if isExecutable {
 		f.Mode = cmp.Or(f.Mode, 0o755)
@@ -103,10 +104,10 @@ func looksExecutable(system string, content []byte) bool {
 	return system == "windows" && (bytes.HasPrefix(content, []byte("#!")) || bytes.HasPrefix(content, []byte("\x7fELF")))
 }
 
-// stageFiles handles files whose destination would be hidden by a tmpfs, a network share or a mounted server folder. It moves them to a staging
+// stageFiles handles files whose destination would be hidden by a tmpfs, a network share or a mounted server folder. It changes their path to a staging
 // folder, from which the launcher puts them in place at startup.
 func stageFiles(a *renderer.App) {
-	var hiding []string // the paths of those mounts; a network share has an entry in Tmpfs too
+	var hiding []string // the paths of those mounts; a network share is covered by its entry in a.Tmpfs
 	for _, t := range a.Tmpfs {
 		hiding = append(hiding, t.Path)
 	}

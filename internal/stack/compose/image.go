@@ -48,10 +48,11 @@ func isNonServerCommand(command []string) bool {
 
 // RunsNoServer reports whether the service runs something other than the database server in its image, such as a client.
 func (s Service) RunsNoServer(image Image) bool {
+	// The service's own command overrides that of the image.
 	if own := slices.Concat(s.App.Container.Command, s.App.Container.Args); len(own) > 0 {
 		return isNonServerCommand(own)
 	}
-	return image.NoServer && !s.Database
+	return image.NoServer && !s.Database // s.Database: the Compose file already shows that the service runs a well-known database server
 }
 
 // CheckUpgrade returns an error if changing from image i to next would run a database with a different major version than its data has. accepted is the
@@ -95,8 +96,8 @@ func (s Service) WithImage(image Image) (a renderer.App, gate Gate) {
 		a.Volumes = append(a.Volumes, v)
 	}
 
-	// A change of app.KeyContent replaces the instance. As in Compose, changing the check does that too, so that a new check has to pass on a new
-	// instance before it is stored.
+	// Mix the check into app.KeyContent, a digest whose change replaces the instance. As in Compose, a changed check thus gets a new instance, on which it
+	// has to pass before it is stored.
 	if a.Health != nil || s.isCheckDisabled {
 		a.Config[app.KeyContent] = digest(a.Config[app.KeyContent], a.Health)
 	}
@@ -116,9 +117,9 @@ func (s Service) WithImage(image Image) (a renderer.App, gate Gate) {
 		gate.Text = "it keeps running"
 	case image.HasHealthCheck:
 		gate.Text = "the image's HEALTHCHECK passes"
-	case s.firstTCPPort != 0:
+	case s.firstTCPPort != 0: // the container side of the first published TCP port
 		a.Health = &renderer.Health{TCP: &renderer.TCPProbe{Port: s.firstTCPPort}}
-		a.HealthGuessed = !s.Listens(image)
+		a.HealthGuessed = !s.Listens(image) // the gate may give up a guessed port that never opens
 		gate = Gate{fmt.Sprintf("it listens on port %d", s.firstTCPPort), OnlyPort}
 	case image.Port != 0 && !a.Container.ChangesCommand(): // a.Health stays nil, so the App tests the image's port
 		gate = Gate{fmt.Sprintf("it listens on the image's port %d", image.Port), OnlyPort}

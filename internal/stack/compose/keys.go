@@ -18,8 +18,8 @@ type Treatment string
 // The treatments.
 const (
 	Honoured Treatment = "honoured"
-	Warned   Treatment = "ignored"
-	Refused  Treatment = "refused"
+	Warned   Treatment = "ignored" // ignored, with a note in the plan
+	Refused  Treatment = "refused" // rejected with an error
 )
 
 // honoured lists the service keys that take effect, in addition to optionKeys, which the launcher applies inside the container.
@@ -75,20 +75,20 @@ func (c *converter) checkKeys() {
 		case key == "use_api_socket":
 			c.addSocket(key, key, "/var/run/docker.sock")
 		case TreatmentOf(key) == Refused:
-			c.rejectIgnorable(key, key, key+" "+refusals[key])
+			c.rejectIgnorable(key, key, key+" "+refusals[key]) // the error also tells how to drop the key in the overrides
 		case TreatmentOf(key) == Warned:
 			c.noteIgnored(key, hints[key])
 		}
 	}
 }
 
-// noteIgnoredExcept records all keys of the map v as ignored, except for the honoured keys, extensions (x-) and keys with a zero value. prefix is put
-// before each key in the note.
-func (r *reader) noteIgnoredExcept(owner, prefix string, v any, honoured ...string) {
+// noteIgnoredExcept records all keys of the map v as ignored, except for those in supported, extensions (x-) and keys with a zero value. owner names what
+// v belongs to, such as a network, and prefix is put before each key in the note.
+func (r *reader) noteIgnoredExcept(owner, prefix string, v any, supported ...string) {
 	for _, key := range slices.Sorted(maps.Keys(asMap(v))) {
 		value := reflect.ValueOf(asMap(v)[key])
 		isSet := value.IsValid() && !value.IsZero()
-		if !slices.Contains(honoured, key) && !strings.HasPrefix(key, "x-") && isSet {
+		if !slices.Contains(supported, key) && !strings.HasPrefix(key, "x-") && isSet {
 			r.noteIgnoredFor(owner, prefix+key, "")
 		}
 	}

@@ -14,7 +14,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// This file converts the keys that the launcher applies from inside the container, such as capabilities, groups and hooks.
+// This file converts the keys that the launcher applies, such as capabilities, groups and hooks. The launcher is the provider's program that starts the
+// service inside the container.
 
 // optionKeys are the keys that become launcher.Options.
 var optionKeys = []string{"cap_add", "cap_drop", "group_add", "post_start", "pre_stop", "security_opt", "stdin_open", "tty", "umask"}
@@ -40,7 +41,7 @@ func (c *converter) readOptions() {
 	for _, name := range slices.Sorted(maps.Keys(config.Environment)) {
 		switch _, set := c.App.Environment[name]; {
 		case set:
-		case slices.Contains([]string{"PATH", "HOME", "HOSTNAME"}, name):
+		case slices.Contains([]string{"PATH", "HOME", "HOSTNAME"}, name): // these three are never removed
 			c.noteIgnored("the variable "+name, "it has no value, and Terraform's environment is not read")
 		default:
 			options.Unset = append(options.Unset, name)
@@ -50,7 +51,7 @@ func (c *converter) readOptions() {
 	if config.Umask != nil {
 		options.Umask = new(int(*config.Umask))
 	}
-	for _, option := range config.SecurityOpt {
+	for _, option := range config.SecurityOpt { // each is NAME, NAME:VALUE or NAME=VALUE
 		name, value, _ := strings.Cut(strings.Replace(option, "=", ":", 1), ":")
 		if on, err := strconv.ParseBool(cmp.Or(value, "true")); name == "no-new-privileges" && err == nil {
 			options.NoNewPrivileges = on
@@ -102,8 +103,8 @@ func (c *converter) convertHooks(key string, written []types.ServiceHook) (all [
 	return all
 }
 
-// WithoutOptions returns a copy of the project as the releases before the launcher (FirstLevel) read it, so that the instances of such a stack need not
-// be replaced. waiting lists the settings that the copy lacks and that therefore have no effect yet, such as "cap_drop of web".
+// WithoutOptions returns a copy of the project as the releases before the launcher (FirstLevel) read it. With it, a stack that such a release has
+// created can keep its instances. waiting lists the settings that the copy lacks and that therefore have no effect yet, such as "cap_drop of web".
 func (p *Project) WithoutOptions() (former *Project, waiting []string) {
 	former = new(*p)
 	former.Services = nil
@@ -118,7 +119,7 @@ func (p *Project) WithoutOptions() (former *Project, waiting []string) {
 		if s.App.Container.Options.RestartOnFailure {
 			waiting = append(waiting, "restart of "+s.Name)
 		}
-		if s.clearSegment() {
+		if hadOwnNetworks := s.clearSegment(); hadOwnNetworks { // those releases put all services on one bridge
 			waiting = append(waiting, "networks of "+s.Name)
 		}
 		// Keep Docker's socket. Earlier releases rejected that mount, so it can't change an existing instance.

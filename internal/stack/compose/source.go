@@ -26,7 +26,7 @@ type source struct {
 	inlineNames   []string          // made-up file names for the entries of Input.Contents
 	contents      map[string][]byte // files read so far, by absolute path
 	size          int               // total bytes read from disk
-	privateValues []privateValue
+	privateValues []privateValue    // values from the files that must be hidden in messages
 
 	hasMissingFile bool // a file that the project needs does not exist
 }

@@ -25,8 +25,8 @@ type Links struct {
 	Engine  *rollout.Engine
 	Network network.Network
 
-	needsAllNodes bool // an outside App is about to use the stack, so every node needs a link
-	set           links.Set
+	needsAllNodes bool      // an App outside the stack is about to use it, so every node needs a link
+	set           links.Set // the needed links, as determined by read
 
 	mu               sync.Mutex
 	servingAddresses map[netip.Addr]bool // the addresses that names currently resolve to
@@ -41,7 +41,7 @@ const (
 // read determines which links the existing instances and the planned replicas need, and stores them in l.set. Existing links that are no longer needed
 // stay in the set, unless removeUnneeded is set and their node is online.
 func (l *Links) read(ctx context.Context, planned []plan.Request, removeUnneeded bool) error {
-	bridges, err := l.Network.ReadAddressed(ctx, l.Engine.Incus)
+	bridges, err := l.Network.ReadAddressed(ctx, l.Engine.Incus) // only the bridges with fixed addresses have links
 	if err != nil {
 		return err
 	}
@@ -56,10 +56,10 @@ func (l *Links) read(ctx context.Context, planned []plan.Request, removeUnneeded
 
 	services := project.OfOwner(l.Network.Owner)
 	used := usedNodes(services, planned)
-	servesAllNodes := l.needsAllNodes || hasClients(project, l.Network.Owner)
+	servesAllNodes := l.needsAllNodes || hasClients(project, l.Network.Owner) // clients are Apps outside the stack; Owner is the stack's name
 	var needed []*links.Placement
 	for _, name := range slices.Sorted(maps.Keys(bridges)) {
-		var candidates []*linkCandidate
+		var candidates []*linkCandidate // the nodes on which this bridge could have a link
 		for _, placement := range links.PlacementsOf(bridges[name], nodes, project) {
 			s := &linkCandidate{Placement: placement, hasReplica: slices.Contains(used, placement.Node.Name)}
 			s.mustBeKept = s.exists(project) && (!removeUnneeded || !s.Node.Online())
@@ -150,8 +150,8 @@ func (l *Links) Provide(ctx context.Context, services []plan.Request, isBeforeRo
 		return err
 	}
 
-	// Publish the address of a planned replica right away, which is safe because a link omits addresses that no instance has. In a rolling update, the old
-	// instance still serves, so the new address has to wait for Switch.
+	// Count the address of a planned replica as serving right away, which is safe because a link omits addresses that no instance has. In a rolling update
+	// (StartsFirst), the old instance still serves, so the new address has to wait for Switch. Spots holds the node and the address of each replica.
 	for _, want := range plannedServices {
 		for _, spot := range want.Spots {
 			l.servingAddresses[spot.Address] = l.servingAddresses[spot.Address] || !want.StartsFirst()

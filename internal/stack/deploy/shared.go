@@ -29,8 +29,10 @@ type Shared struct {
 	StartsInstance bool     // the apply starts an instance; otherwise it can't do harm, and problems are only warnings
 }
 
-// ProvideShared checks that the folders in shared storage hold the expected data, and creates the new folders. It returns the volumes that passed the
-// check. If the apply starts no instance, it returns a problem as a warning instead of an error.
+// ProvideShared checks that the folders in shared storage hold the expected data, and creates the new folders. Each folder has a mark, an ID that
+// tells whose data it holds, and checked lists the volumes with the marks that were found.
+//
+// If the apply starts no instance, ProvideShared returns a problem as a warning instead of an error.
 //
 // Before it creates folders, it verifies that all nodes see the same storage, by creating a probe folder on one node and looking for it on the others. The
 // folders thus never exist on a node that lacks the mount, and Incus can't start an instance there.
@@ -95,7 +97,7 @@ func (s Stack) findProbe(ctx context.Context, e *rollout.Engine, probe string) e
 	return nil
 }
 
-// CheckShared returns the Refusal of the first of the given folders in shared storage that is empty.
+// CheckShared verifies that none of the given folders in shared storage is empty. For the first empty one, it returns the error in its field Refusal.
 func (s Stack) CheckShared(ctx context.Context, e *rollout.Engine, folders []Folder) error {
 	if len(folders) == 0 {
 		return nil
@@ -115,8 +117,8 @@ func (s Stack) CheckShared(ctx context.Context, e *rollout.Engine, folders []Fol
 	})
 }
 
-// withSharedStorage calls use with access to the shared storage as the given node sees it. It reports a permanent error as inventory.ErrRefused, with
-// advice.
+// withSharedStorage calls use with access to the shared storage as the given node sees it. The access goes through a toolbox, a temporary
+// container on that node. A permanent error is reported as inventory.ErrRefused, with advice.
 func (s Stack) withSharedStorage(ctx context.Context, e *rollout.Engine, node string, use func(toolbox.Storage) error) error {
 	host, err := e.ToolboxHostFor(ctx, s.Services)
 	if err != nil {

@@ -64,14 +64,14 @@ func behindFence(a inventory.Abandoned, abandoned []incus.Instance) (own []incus
 
 // stopAndDelete deletes an instance. It shuts the instance down cleanly first, because its volumes are kept.
 func stopAndDelete(ctx context.Context, e *rollout.Engine, raw incus.Instance) error {
-	const isVM = false
+	const isVM = false // the services of a stack are containers
 	if err := e.Instances().Stop(ctx, raw.Name, isVM); err != nil {
 		return fmt.Errorf("could not stop %s on node %s: %w", raw.Name, raw.Location, err)
 	}
 	return e.Instances().Discard(ctx, raw.Name)
 }
 
-// Abandon closes the fences of the copies in m.Abandons, so that their instances on offline or evacuated nodes never serve again.
+// Abandon closes the fences of the copies in m.ToAbandon, so that their instances on offline or evacuated nodes never serve again.
 func (m Move) Abandon(ctx context.Context, e *rollout.Engine) error {
 	for _, a := range m.ToAbandon {
 		server, err := e.Incus.GetServer(ctx)
@@ -80,7 +80,7 @@ func (m Move) Abandon(ctx context.Context, e *rollout.Engine) error {
 		}
 		a.Since = e.Clock.Now().UTC()
 		fence := a.Fence()                                     // the closed fence
-		if !server.HasExtension("instance_protection_start") { // this Incus lacks the key that forbids starting an instance
+		if !server.HasExtension("instance_protection_start") { // this Incus lacks the key that forbids a start; the fence still turns off autostart
 			delete(fence.Config, inventory.NoStartKey)
 		}
 
@@ -107,7 +107,7 @@ func (m Move) Reclaim(ctx context.Context, e *rollout.Engine) (err error) {
 	return err
 }
 
-// ProvideFences makes sure that the stack has an open fence for each of the nodes.
+// ProvideFences makes sure that the stack has an open fence for each of the nodes. n only identifies the stack, by its project and its name (Owner).
 func ProvideFences(ctx context.Context, e *rollout.Engine, n network.Network, nodes []string) error {
 	for _, node := range nodes {
 		if err := putFence(ctx, e, inventory.OpenFence(n.Project, n.Owner, node)); err != nil {

@@ -54,17 +54,18 @@ type Env struct {
 type Process struct {
 	backup.Secrets
 	Env
-	mask         *mask.Mask
-	restoreStore *restore.Store
-	leases       *lease.Leases
-	maxWait      time.Duration // how long to wait for a lock, or for a repository that returns errors; depends on the command
-	isManual     bool          // the command is `backup now`, rather than a scheduled run
+	mask         *mask.Mask     // hides the secrets in the log
+	restoreStore *restore.Store // snapshots and clones the volumes
+	leases       *lease.Leases  // the locks on the Incus server, which an apply takes too
+	maxWait      time.Duration  // how long to wait for a lock, or for a repository that returns errors; depends on the command
+	isManual     bool           // the command is `backup now`, rather than a scheduled run
 
 	acceptsFolders bool            // the flag -accept-folders; see usage
 	acceptsLoss    bool            // the flag -accept-loss
 	isPoolShared   map[string]bool // whether each pool is shared by all nodes; set by readSelf, and only on an Incus cluster
 
-	// delegatedTo maps each database cluster that the last run left to the agent of another node to that agent. See standby.go.
+	// delegatedTo holds the owners that the last run has left to the agent of another node, each with that agent. This happens for replicated databases;
+	// see standby.go.
 	delegatedTo map[string]backup.Agent
 }
 
@@ -152,13 +153,14 @@ func (p *Process) backUpNow(ctx context.Context, arguments []string) error {
 	p.isManual = true
 	err := p.runAfterCleanup(ctx, func() error { return p.runBackups(ctx, flags.Args(), noNextRun) })
 	options := arguments[:len(arguments)-flags.NArg()] // the flags, without the names of the owners
+	// Repeat the command in the agents of other nodes, for the owners in p.delegatedTo.
 	return errors.Join(err, p.forwardDelegated(ctx, options))
 }
 
 // readSelf reads all instances of the project from Incus, and returns the agent's own instance along with them. It also refreshes what p knows about
 // the storage pools.
 func (p *Process) readSelf(ctx context.Context) (backup.Agent, inventory.Project, error) {
-	project, err := inventory.ReadProject(ctx, p.Incus, inventory.NoStates)
+	project, err := inventory.ReadProject(ctx, p.Incus, inventory.NoStates) // after an error, there is no match below
 	matches := project.Where(func(raw incus.Instance) bool { return raw.Name == p.Settings.Instance })
 	if len(matches) == 0 {
 		return backup.Agent{}, project, errors.Join(fmt.Errorf("the agent can't read its instance %s from Incus", p.Settings.Instance), err)

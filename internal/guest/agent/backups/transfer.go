@@ -44,7 +44,7 @@ func (p *Process) transfer(ctx context.Context, command, transferJSON string, ou
 	if err := p.Machine.CheckMounted(job.Mount); err != nil {
 		return err
 	}
-	job.target = path.Join(job.Mount, job.Below) // t.Mount is the mount that contains the target, and t.Below the target's path within it
+	job.target = path.Join(job.Mount, job.Below) // Mount is the mount that contains the target, and Below the target's path within it
 	mounts, err := p.Machine.Mounts(job.target)
 	if err != nil {
 		return err
@@ -68,8 +68,8 @@ func (p *Process) transfer(ctx context.Context, command, transferJSON string, ou
 	if err != nil {
 		return err
 	}
-	_, unfinished := p.Machine.Lstat(job.downloadFolder("/"))
-	return json.NewEncoder(output).Encode(!hasFiles || unfinished)
+	_, hasDownloadFolder := p.Machine.Lstat(job.downloadFolder("/"))
+	return json.NewEncoder(output).Encode(!hasFiles || hasDownloadFolder)
 }
 
 // downloadFolder returns the path of the download folder for one of t.mountPoints.
@@ -79,6 +79,7 @@ func (t *transferJob) downloadFolder(mountPoint string) string {
 
 // compare compares the target with the backup. It returns a summary of the differences, and the paths that have to be downloaded.
 func (t *transferJob) compare(ctx context.Context) (backup.Gap, []string, error) {
+	// c looks up each entry of restic's listing in the target.
 	c := newComparison(func(file string) (Entry, bool) { return t.Machine.Lstat(path.Join(t.target, file)) })
 	listing := &lineWriter{onLine: func(line []byte) error {
 		var node struct {
@@ -133,7 +134,7 @@ func (t *transferJob) pathsToDownload(ctx context.Context) ([]string, error) {
 	return paths, err
 }
 
-// pathsOnMount returns the share of wanted that belongs on the file system at mountPoint. If a wanted folder contains the whole file system, the
+// pathsOnMount returns the part of wanted that belongs on the file system at mountPoint. If a wanted folder contains the whole file system, the
 // result is mountPoint itself.
 func (t *transferJob) pathsOnMount(mountPoint string, wanted []string) (paths []string) {
 	nested := t.mountsBelow(mountPoint)

@@ -32,12 +32,13 @@ var containerFilters = filterSet[entry]{
 	},
 }
 
+// listContainers answers GET /containers/json. As in Docker, a status filter or a limit also includes the stopped containers.
 func (list *containerList) listContainers(r *http.Request) ([]container.Summary, error) {
 	wanted, err := containerFilters.parse(r)
 	if err != nil {
 		return nil, err
 	}
-	limit, _ := strconv.Atoi(r.URL.Query().Get("limit"))
+	limit, _ := strconv.Atoi(r.URL.Query().Get("limit")) // a missing or invalid limit means no limit
 	withStopped := queryBool(r, "all") || len(wanted["status"]) > 0 || limit > 0
 
 	all := []container.Summary{}
@@ -111,7 +112,7 @@ func (e entry) openPorts() network.PortMap {
 // networkMode returns the value of Docker's HostConfig.NetworkMode.
 func (e entry) networkMode() string {
 	switch {
-	case e.networkOwnerID != "":
+	case e.networkOwnerID != "": // it has joined the network of another container
 		return "container:" + e.networkOwnerID
 	case len(e.networks) == 0:
 		return "none"
@@ -138,6 +139,7 @@ func (list *containerList) requestedContainer(r *http.Request) (entry, error) {
 	return e, nil
 }
 
+// inspectContainer answers GET /containers/{id}/json. The environment, the arguments and the mounts are always empty.
 func (list *containerList) inspectContainer(r *http.Request) (container.InspectResponse, error) {
 	e, err := list.requestedContainer(r)
 	if err != nil {

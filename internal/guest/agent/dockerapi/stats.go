@@ -76,7 +76,8 @@ func (a *Agent) sample(ctx context.Context, e entry) (container.StatsResponse, e
 		}
 
 		stats := e.stats(state, a.clock.Now())
-		// The page cache figure can be several seconds older than the usage, and must not exceed it.
+		// Docker clients subtract inactive_file, the unused page cache, from the memory usage. That figure is cached and can be several seconds older than
+		// the usage, so it is left at zero unless it is smaller.
 		if inactive := a.inactiveFileOf(ctx, e); inactive < stats.MemoryStats.Usage {
 			stats.MemoryStats.Stats["inactive_file"] = inactive
 		}

@@ -14,7 +14,8 @@ import (
 // This file implements backups, and the forming of a cluster on existing data: either the App's own volumes, or a restored backup. One member, the founder,
 // starts a single-member cluster on that data, and the other members join it empty.
 
-// Source implements renderer.Seeder. Its command makes a linearizable read, to which a member responds only after it has applied all committed writes.
+// Source implements renderer.Seeder, and describes how to back up etcd. Command tests whether a member is up to date enough to be backed up: it makes
+// a linearizable read, to which a member responds only after it has applied all committed writes.
 func (Renderer) Source(a renderer.App) renderer.Source {
 	command := []string{"etcdctl", "endpoint", "health", "--endpoints", clientURL(a, "127.0.0.1")}
 	if tls, ok := certificate.Given(a.Params); ok && a.Params.Bool("client_tls") { // the server's certificate doesn't cover 127.0.0.1
@@ -23,15 +24,15 @@ func (Renderer) Source(a renderer.App) renderer.Source {
 	return renderer.Source{Path: DataPath, Logs: "*/member/wal", Command: command}
 }
 
-// Found implements renderer.Seeder. If the volumes contain data, the member with the highest revision becomes the founder, and the others join one at a
-// time. Without data, Found does nothing, and Join forms the cluster.
+// Found implements renderer.Seeder: it founds a cluster. If the volumes contain data, the member with the highest revision becomes the founder, and the
+// others join one at a time. Without data, Found does nothing, and Join forms the cluster.
 func (r Renderer) Found(ctx context.Context, c renderer.Cluster) error {
 	founder, err := startFounder(ctx, c)
 	if err != nil || founder == nil {
 		return err
 	}
 
-	c.Forming, c.Self = false, *founder
+	c.Forming, c.Self = false, *founder    // the cluster exists now; Self is the member on which Join acts
 	if err := r.Join(ctx, c); err != nil { // corrects the founder's address, and turns off force-new-cluster
 		return err
 	}
@@ -57,7 +58,7 @@ func startFounder(ctx context.Context, c renderer.Cluster) (*renderer.Peer, erro
 		if err != nil {
 			return nil, err
 		}
-		if config != nil && config.isRestored() {
+		if config != nil && config.isRestored() { // its token shows that startAlone has configured it, so it is the founder
 			return &peer, start(ctx, c.Machine, peer.Instance)
 		}
 		anyConfigured = anyConfigured || config != nil
@@ -70,7 +71,7 @@ func startFounder(ctx context.Context, c renderer.Cluster) (*renderer.Peer, erro
 	switch {
 	case err != nil:
 		return nil, err
-	case latest == nil && c.Restored:
+	case latest == nil && c.Restored: // the volumes come from a backup or a restore point, so they must have data
 		return nil, fmt.Errorf("the restored volume has no data of etcd in %s. Check that the path of the volume is as at that time", DataPath)
 	case latest == nil:
 		return nil, nil
@@ -143,5 +144,6 @@ func (r Renderer) addVoter(ctx context.Context, c renderer.Cluster) error {
 	if err := r.Join(ctx, c); err != nil {
 		return err
 	}
+	// Promote gives the new member (Green) its vote.
 	return r.Promote(ctx, renderer.Handover{App: c.App, Green: c.Self.Target, Peers: c.Peers, Machine: c.Machine, Look: c.Prober})
 }
