@@ -122,7 +122,7 @@ func (c *Client) FindAnyFile(ctx context.Context, t FileTree, folder string, mat
 			case errors.Is(err, fs.ErrNotExist):
 			case err != nil:
 				return fmt.Errorf("could not read %s in %s: %w", walk.Path(), t, err)
-			case !walk.Stat().IsDir() && path.Base(walk.Path()) != partialFile && matches(walk.Path()):
+			case !walk.Stat().IsDir() && path.Base(walk.Path()) != partialFile && matches(walk.Path()): // partialFile is an unfinished write
 				found = walk.Path()
 			}
 		}
@@ -180,8 +180,9 @@ func (c *Client) FindLaterFile(ctx context.Context, t FileTree, folder string, a
 	return found, err
 }
 
-// CopyFileToVolume copies a file of any size to a path in a custom volume, with its owner and mode. A missing file is not an error.
+// CopyFileToVolume copies the file name, of any size, to the path target in a custom volume, with its owner and mode. A missing file is not an error.
 func (c *Client) CopyFileToVolume(ctx context.Context, from FileTree, name, pool, volume, target string) error {
+	// The files in a volume may have the user and group IDs of the host. shift translates them back to the IDs that a container sees.
 	var shift idMap
 	if from.Instance == "" {
 		have, _, err := c.UseTarget(from.Member).GetStoragePoolVolume(ctx, from.Pool, from.Volume)

@@ -20,24 +20,24 @@ import (
 // instead. The checks themselves are in package database.
 
 // checkDatabase is the last part of a new instance's health gate. It returns an error if the instance has initialized a new database instead of
-// opening the existing one. Clusters and major upgrades are skipped, because their App types check this when they copy or convert the data.
+// opening the existing one. Database clusters and major upgrades are skipped, because their App types check this when they copy or convert the data.
 func (r *run) checkDatabase(ctx context.Context, rep *replica) error {
 	candidate := rep.next.Seen // the new instance, as last read from Incus
-	isCluster := r.members != nil
-	if isCluster || r.plan.Strategy == plan.MajorUpgrade {
+	isDatabaseCluster := r.members != nil
+	if isDatabaseCluster || r.plan.Strategy == plan.MajorUpgrade {
 		return nil
 	}
 	if r.image.Config == nil || candidate == nil || !candidate.Running() {
 		return nil
 	}
 
-	start := database.NewInstance{
+	newInstance := database.NewInstance{
 		New: candidate, Old: rep.planned.Current, ImageEnv: r.image.Config.Env,
 		MaxUptime:    r.want.Rollout.HealthyDeadline + time.Minute, // an upper bound on the time since the candidate started
 		MayBeEmptyAt: r.want.Start.Empty,                           // the paths at which the user allows a start without data
 		IsRestore:    r.plan.RestorePoint != "",                    // the apply goes back to a restore point
 	}
-	err := retry.WhileTemporary(ctx, r.Clock, func() error { return start.Check(ctx, r.Incus.UseTarget("")) })
+	err := retry.WhileTemporary(ctx, r.Clock, func() error { return newInstance.Check(ctx, r.Incus.UseTarget("")) })
 	programMayExit := rep.next.App.Config[app.KeyExitPolicy] != ""
 	switch {
 	case errors.Is(err, database.ErrInitialized):

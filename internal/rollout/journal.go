@@ -16,7 +16,7 @@ import (
 
 // A joint rollout stops several Apps and takes one restore point of all their data. Before it changes the data, it writes a journal
 // (restore.Journal), the record of how to restore that data, to one of the instances. A later apply or destroy that finds a journal knows that the
-// rollout was interrupted. This file recovers from that.
+// rollout was interrupted. This file recovers from that, and starts the recovery of a database cluster whose restore was interrupted.
 //
 // In a Failure, Doing names the action that failed, and Now has the sentences that tell the user in which state the Apps were left.
 
@@ -43,7 +43,7 @@ func (s *scope) resolveJournal(ctx context.Context, seen inventory.App, keep res
 		}
 		return done, f
 	}
-	if len(done.Restored) == 0 {
+	if len(done.Restored) == 0 { // no data was restored, for example because the rollout was committed
 		return done, nil
 	}
 
@@ -61,9 +61,9 @@ func (s *scope) resolveJournal(ctx context.Context, seen inventory.App, keep res
 	return done, nil
 }
 
-// recoverAndObserve reads and plans the Apps like observe. If it finds an interrupted joint rollout, or an interrupted restore of a cluster, it ends
-// that operation and starts over, because the Apps have changed. It also returns the names of the Apps whose data it has restored, which are now
-// stopped.
+// recoverAndObserve reads and plans the Apps like observe. If it finds an interrupted joint rollout, or an interrupted restore of a database cluster,
+// it ends that operation and starts over, because the Apps have changed. It also returns the names of the Apps whose data it has restored, which are
+// now stopped.
 func (e *Engine) recoverAndObserve(ctx context.Context, wants []plan.Request, results []Result) (*group, []string, error) {
 	g, err := e.observe(ctx, wants, results)
 	// RestoredMembers lists the new members of a cluster whose restore is unfinished.
@@ -80,6 +80,7 @@ func (e *Engine) recoverAndObserve(ctx context.Context, wants []plan.Request, re
 		return &group{}, nil, err
 	}
 
+	// Starting over creates new runs, so carry over the warnings of the recovery.
 	g, restored, err := e.recoverAndObserve(ctx, wants, results)
 	if err != nil {
 		results[at].Warnings = append(r.warnings, results[at].Warnings...)
@@ -149,6 +150,7 @@ func (e *Engine) startActiveInstances(ctx context.Context, wants []plan.Request)
 		r.router.Announce(ctx) // send the addresses to dependent Apps
 		return r.router.OpenPorts(ctx)
 	}
+	// First start the Apps that the group depends on, and roll back what earlier applies have left behind.
 	_, err := runStages(ctx, g.runs, []stage[*run]{{resumeUpstreams, sequential}, {undoLeftovers, once}, {serve, upstreamsFirst}}...)
 	return err
 }

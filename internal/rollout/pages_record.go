@@ -17,7 +17,7 @@ import (
 // The page check compares an App's HTTP responses ("pages") before and after an update; see pages.go. This file runs at the end of a successful
 // rollout. It stores the final responses on the instances, and warns about results that were suspicious but did not fail the update.
 //
-// Of a replica, rep.next.Pages are the responses from before the update (the baseline), and rep.next.Visits is what the health gate has received.
+// Of a replica, rep.next.BaselinePages are the responses from before the update, and rep.next.PageResults is what the health gate has received.
 
 // recordPages stores the responses of each serving instance in its tag app.KeyPages. The tag is read by the monitoring agent, by backups, and by
 // a later update that finds the instance stopped.
@@ -39,7 +39,8 @@ func (r *run) recordPagesOf(ctx context.Context, rep *replica) {
 	i := rep.serving()
 	final := r.withOpenPorts(ctx, r.asPlanned(), i, r.finalPages(ctx, rep)).Text()
 
-	// If this rollout has taken a baseline, it may have written that baseline to the tag after i.Config was read.
+	// If this rollout has taken a baseline, it may have written that baseline to the tag after i.Config was read. The tag then has one of two values,
+	// and the write can be skipped only if final equals both.
 	hasBaseline := rep.next.BaselinePages != nil
 	if final == i.Config[app.KeyPages] && (!hasBaseline || final == rep.next.BaselinePages.Text()) {
 		return

@@ -21,7 +21,7 @@ func (e *Engine) RestorePoints(ctx context.Context, owner string, apps ...string
 	return e.PointStore().List(ctx, owner, apps)
 }
 
-// StackOf returns the name of the App or stack to which a group's restore points belong.
+// OwnerOf returns the name of the App or stack to which a group's restore points belong.
 func OwnerOf(wants []plan.Request) string { return restore.PlannedApp{Want: wants[0]}.Owner() }
 
 // ReadLive reads the current instances and volumes of a group, including those of the upstream Apps whose data is part of its restore points.
@@ -42,6 +42,7 @@ func (e *Engine) Sweeper(pools []string) temporary.Sweeper {
 	return temporary.Sweeper{Points: e.pointStoreOn(e.Volumes(pools)), Networks: e.Incus, LockNetworks: e.LockNetworks}
 }
 
+// pointStoreOn returns a store of restore points that works on the given store of volumes, and sends its warnings to the same place.
 func (e *Engine) pointStoreOn(volumes *volume.Store) *restore.Store {
 	// Use a new client without any App's stop_timeout, because the store also stops other Apps.
 	instances := e.Instances()
@@ -71,9 +72,9 @@ func nextImage(r *run) restore.Next {
 
 // planPruning determines which restore points to delete when the rollout ends. It runs once for the whole group.
 func planPruning(r *run, ctx context.Context) (err error) {
-	isCluster := r.plan.Order == plan.Members
+	isDatabaseCluster := r.plan.Order == plan.Members
 	hasNoData := len(r.want.App.Volumes) == 0 && !r.want.App.SharesRestorePoints()
-	if isCluster || hasNoData {
+	if isDatabaseCluster || hasNoData {
 		return nil
 	}
 	r.group.pruning, err = r.pointStore().PlanPruning(ctx, r.group.plannedApps())

@@ -20,7 +20,8 @@ import (
 )
 
 // This file implements renamed_from, which transfers the data of a destroyed App or stack to a new name: its volumes, restore points, kept images
-// and build history.
+// and build history. Kept images are those that the destroy has left on the server. The build history records which image builds have run on the
+// data. It is stored in a tag of each volume, and in an OutsideHistory for data outside managed volumes, such as server folders.
 
 // Renaming describes the transfer of a destroyed App's or stack's data to a new name.
 //
@@ -90,7 +91,8 @@ func (r Renaming) classify(all []volume.Stored) (s RenamingState) {
 		}
 	}
 
-	// If some volumes are still marked, the unmarked ones are no conflict: an interrupted apply has just removed their markers.
+	// Markers are removed one by one at the end. So while some renamed volumes are still marked, the unmarked volumes of the new name are no conflict:
+	// they are renamed volumes whose markers an interrupted apply has already removed.
 	if len(s.Renamed) > 0 {
 		s.Conflicting = nil
 	}
@@ -164,7 +166,7 @@ func (e *Engine) ReadRenaming(ctx context.Context, r Renaming) (RenamingState, e
 		}
 	}
 
-	// An OutsideHistory records which image builds ran on data outside managed volumes. Its Project is empty if none is stored.
+	// The field Project of an OutsideHistory is empty if no history is stored.
 	old, err := e.ReadOutsideHistory(ctx, Workload{Name: r.From, IsStack: r.IsStack})
 	if err != nil || old.Project == "" {
 		return s, err
@@ -200,6 +202,7 @@ func (e *Engine) Rename(ctx context.Context, r Renaming) (bool, error) {
 	if err := e.renameData(ctx, r, s); err != nil {
 		return true, err
 	}
+	// Finally, remove the markers.
 	s, err = e.ReadRenaming(ctx, r)
 	for _, v := range s.Renamed {
 		err = errors.Join(err, e.Volumes(nil).Tag(ctx, v, map[string]string{app.KeyRenaming: ""}))

@@ -20,8 +20,9 @@ import (
 // This file builds the error that the user sees after a failed rollout: what failed and why (explain), and in which state the rollback has left each
 // App (addOutcomes). That state is a list of sentences in Failure.Now.
 //
-// Of a replica, rep.Current is the old instance and rep.next the new one. A rollback has one undo for each replica that it changes, and lists in
-// b.left what else it could not undo. want.Ended means that the App's program has finished, so that its instances are meant to be stopped.
+// Of a replica, rep.Current is the old instance and rep.next the new one. A rollback (b) has one undo (u) for each replica that it changes, with the
+// same two instances as u.old and u.new. b.left describes what else the rollback could not undo. want.Ended means that the App's program has finished,
+// so that its instances are meant to be stopped. An update "in place" changes an existing instance instead of replacing it.
 
 // explain converts the error of a failed step into a Failure, and adds diagnostics such as the instance's output and its last health checks. It must
 // run before the rollback, which deletes that instance.
@@ -36,8 +37,8 @@ func (r *run) explain(ctx context.Context, cause error) *Failure {
 
 	// at is the index of the replica that failed, or -1.
 	at := slices.IndexFunc(r.replicas, func(rep *replica) bool { return rep.next.Name == f.Instance })
-	isService := r.want.App.IsService() // a service always runs a container image, even if this run has not loaded r.image
-	if at >= 0 && r.replicas[at].staysInPlace() && !isService {
+	isService := r.want.App.IsService()                         // a service always runs a container image, even if this run has not loaded r.image
+	if at >= 0 && r.replicas[at].staysInPlace() && !isService { // the replica has no new instance to diagnose
 		return f
 	}
 
@@ -138,19 +139,19 @@ func (b *rollback) outcome() outcome {
 	}
 
 	replaced := slices.ContainsFunc(b.replicas, (*replica).needsRollback)
-	switch committed := b.versionTexts(); {
+	switch versionTexts := b.versionTexts(); { // not empty if some replicas stay updated
 	case b.createsApp():
 		return outcome{texts: append([]string{"Everything that was created has been removed."}, b.failedDataTexts()...)}
-	case len(committed) > 0 && version.CanRollBack(b.plan.Versions, b.plan.To, b.plan.From):
-		return outcome{texts: committed, advice: "Apply again to update the other replicas, or restore the previous version in the configuration."}
-	case len(committed) > 0:
-		return outcome{texts: committed, advice: "Apply again to update the other replicas. The cluster can't return to the previous version."}
+	case len(versionTexts) > 0 && version.CanRollBack(b.plan.Versions, b.plan.To, b.plan.From):
+		return outcome{texts: versionTexts, advice: "Apply again to update the other replicas, or restore the previous version in the configuration."}
+	case len(versionTexts) > 0:
+		return outcome{texts: versionTexts, advice: "Apply again to update the other replicas. The cluster can't return to the previous version."}
 	case !replaced && len(b.undos) > 0: // only updates in place were undone
 		return outcome{
 			kind: ErrRolledBack, texts: []string{"All replicas have their previous configuration. The next plan shows the same change again."},
 			usualAdvice: fixAndApply, runsAsBefore: true,
 		}
-	case !replaced && b.plan.Order == plan.Members: // a cluster's rollout failed before its first new member
+	case !replaced && b.plan.Order == plan.Members: // the rollout of a database cluster failed before its first new member
 		return outcome{texts: []string{"This apply has not added or replaced any instance."}, usualAdvice: fixAndApply}
 	}
 	return b.completeOutcome()
@@ -171,7 +172,7 @@ func (b *rollback) incompleteOutcome() outcome {
 			o.texts = append(o.texts, fmt.Sprintf("Could not restore the previous configuration: %s.", u.err))
 			o.advice = "Fix the cause and apply again. The next plan shows which changes remain."
 		case slices.Contains(u.rep.Steps.Back, plan.ResumeOld) && !slices.Contains(u.todo, plan.ResumeOld):
-			// The old instance was started, but a later step failed.
+			// Starting the old instance is a step of this rollback (Steps.Back), and no longer among the remaining ones (todo), so a later step failed.
 			o.texts = append(o.texts, fmt.Sprintf("%s was restored (%s), but its rollback is incomplete: %s.", subject, u.old.Name, u.err))
 		default:
 			o.texts = append(o.texts, fmt.Sprintf("%s could not be rolled back: %s.", subject, u.err))
@@ -217,10 +218,10 @@ func (b *rollback) completeOutcome() outcome {
 	var stopped, died, deleted, data []string
 	for _, u := range slices.Backward(b.undos) {
 		switch {
-		case u.old == nil, b.want.Ended:
+		case u.old == nil, b.want.Ended: // no old instance is expected to run
 		case !u.old.Running() && u.task.Current.Running() && !u.oldWasDown: // u.task.Current is the old instance as it was before the update
 			died = append(died, u.old.Name)
-		case !u.old.Running() || (u.oldWasDown && !u.isOldResumed):
+		case !u.old.Running() || (u.oldWasDown && !u.isOldResumed): // oldWasDown: it was stopped, and didn't get healthy when the apply started it
 			stopped = append(stopped, u.old.Name)
 		}
 		if u.isNewDeleted && (u.old == nil || u.old.Name != u.new.Name) {
@@ -273,7 +274,7 @@ func (b *rollback) upstreamDataTexts(ctx context.Context, kind error) []string {
 	if err != nil {
 		stores = b.want.App.Named() // assume that all upstreams have data
 	}
-	if stores = slices.DeleteFunc(stores, b.group.Point.Has); len(stores) == 0 {
+	if stores = slices.DeleteFunc(stores, b.group.Point.Has); len(stores) == 0 { // the restore point covers them all
 		return nil
 	}
 	return []string{"The " + preflight.DescribeDataOf(stores) + " was not rolled back. If the new version has migrated it, restore it from a backup."}

@@ -83,10 +83,10 @@ func (c Change) Summary(edited []string) string {
 // downtimeText returns the phrase of the summary that tells whether the change causes downtime.
 func (c Change) downtimeText() string {
 	for _, s := range c.Services {
-		isStopped := s.StaysStopped() && s.NeedsStop()
+		getsStopped := s.StaysStopped() && s.NeedsStop() // it still runs, and is to be stopped for longer than this apply
 		restarts := c.StopsService(s) && s.existing != nil
-		isClosed := s.Want.KeepsRunning && !s.Want.StaysOpen && len(s.Want.App.Ports) > 0
-		if isStopped || restarts || isClosed {
+		closesPorts := s.Want.KeepsRunning && !s.Want.StaysOpen && len(s.Want.App.Ports) > 0 // it runs throughout, but its published ports close
+		if getsStopped || restarts || closesPorts {
 			return plan.WithDowntime
 		}
 	}
@@ -96,13 +96,14 @@ func (c Change) downtimeText() string {
 	return "no downtime"
 }
 
+// describe returns the description of what the change does to one service. The first case that applies wins.
 func (c Change) describe(s ServiceChange, edited []string) description {
 	switch {
 	case s.Removed():
 		return description{verb: "remove"}
 	case s.StaysStopped() && s.NeedsStop():
 		return description{verb: "stop"}
-	case (s.Want.StartsFirst() || s.isScaled()) && !s.Plan.Has(plan.Replace):
+	case (s.Want.StartsFirst() || s.isScaled()) && !s.Plan.Has(plan.Replace): // StartsFirst: a rolling update
 		return description{verb: "scale", detail: fmt.Sprint("to ", len(s.Want.ReplicaList()))}
 	case s.Plan.Has(plan.Create) && !s.Plan.Has(plan.Replace):
 		return description{verb: "create"}
@@ -110,9 +111,9 @@ func (c Change) describe(s ServiceChange, edited []string) description {
 		return s.describeUpdate(edited)
 	case c.StopsService(s):
 		return description{verb: "restart"}
-	case s.hasOutdatedListing():
+	case s.hasOutdatedListing(): // the emulated Docker API describes the service differently than the Compose files do
 		return description{verb: "update", detail: "in place", reasons: []string{"its entry in Docker's socket"}}
-	case c.cleanupText() != "":
+	case c.cleanupText() != "": // the apply only deletes leftovers of earlier applies
 		return description{verb: "tidy", reasons: []string{c.cleanupText()}}
 	}
 	return description{}
@@ -130,7 +131,8 @@ func (s ServiceChange) isScaled() bool {
 // describeUpdate describes a service that is replaced, started or updated in place, with its versions and the cause.
 func (s ServiceChange) describeUpdate(edited []string) description {
 	d := description{from: s.currentVersion(), to: s.Want.App.Version, edits: s.editedKeys()}
-	// The configuration doesn't name the version that runs, but the image stays the same, and so does the version.
+	// The running version may have been detected in the instance, so that the configuration names another version or none. If the image stays the
+	// same, show no change of version.
 	if s.keepsDetectedVersion() || (s.keepsImage() && d.to == "" && s.Plan.RestorePoint == "") {
 		d.to = d.from
 	}
@@ -147,7 +149,7 @@ func (s ServiceChange) describeUpdate(edited []string) description {
 	if s.existing.ImageInfo.IsPostgreSQL() {
 		policy = version.PostgreSQL
 	}
-	if tag := s.movedTag; tag != nil {
+	if tag := s.movedTag; tag != nil { // the image's tag points to a newer build
 		from, to := tag.Running, tag.Latest
 		from.Version, to.Version = follow.ShownVersions(s.Want.App.Image, from.Version, to.Version, s.Want.App.Version)
 		d.from, d.to = from.String(), to.String()
@@ -168,7 +170,10 @@ func (s ServiceChange) describeUpdate(edited []string) description {
 func (s ServiceChange) editedKeys() []string {
 	keys := differingKeys(s.existing.KeyDigests, shortDigests(s.compose.Keys))
 	sources := differingKeys(s.existing.SourceDigests, shortDigests(s.compose.Sources))
-	if len(sources) == 0 || (s.existing.SourceDigests == nil && len(sources) > 1) { // earlier releases stored no digest per file
+
+	// The key "files" stands for all mounted files, and is replaced with the names of the changed ones. Use a general phrase if no name stands out,
+	// or if all files only seem changed because an earlier release stored no digest per file.
+	if len(sources) == 0 || (s.existing.SourceDigests == nil && len(sources) > 1) {
 		sources = []string{"a mounted file"}
 	}
 	if at := slices.Index(keys, "files"); at >= 0 {

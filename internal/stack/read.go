@@ -28,7 +28,8 @@ type reader struct {
 	fileClient *incus.Client
 }
 
-// newReader reads the stack's instances, volumes and data history from the server, and returns a reader that holds them.
+// newReader reads the stack's instances, volumes and data history from the server, and returns a reader that holds them. The data history
+// records which image builds have run on the stack's data, in its volumes and outside them.
 func newReader(ctx context.Context, c Change, e *rollout.Engine, files *incus.Client) (reader, error) {
 	now, err := Observe(ctx, e, c.Input.Name, nil /* no prior services */)
 	if err != nil {
@@ -51,11 +52,11 @@ func newReader(ctx context.Context, c Change, e *rollout.Engine, files *incus.Cl
 		return reader{}, err
 	}
 
-	p := deployed{services: now, volumes: volumes, dataHistory: past, outsideHistory: outside}
+	found := deployed{services: now, volumes: volumes, dataHistory: past, outsideHistory: outside}
 	if c.usesRestorePoint() {
-		p.copiedAtRestorePoint, err = p.readCopiedAt(ctx, e.Incus, c.RestorePoint)
+		found.copiedAtRestorePoint, err = found.readCopiedAt(ctx, e.Incus, c.RestorePoint)
 	}
-	return reader{change: c, deployed: p, engine: e, fileClient: files}, err
+	return reader{change: c, deployed: found, engine: e, fileClient: files}, err
 }
 
 func (r reader) fileReader() fileReader {
@@ -105,8 +106,12 @@ func (r reader) readFacts(ctx context.Context, inheritedDigests map[string]strin
 	if err != nil {
 		return f, err
 	}
+	// PostgreSQL services with unlogged tables are stopped for the restore point instead of frozen, because restoring it would empty those tables.
+	// Neighbours are the workloads outside the stack that a service is connected to.
+	change := r.withUnloggedStopped(ctx).withNeighbours(r.deployed.services)
+
 	return facts{
-		builder: b, change: r.withUnloggedStopped(ctx).withNeighbours(r.deployed.services), deployed: r.deployed,
+		builder: b, change: change, deployed: r.deployed,
 		serverFingerprint: server.Environment.CertificateFingerprint, nodes: nodes, images: images, imageErrors: imageErrors, services: services,
 		composeKeys: r.composeKeys(b, images), movedFiles: r.findMovedFiles(ctx), missingArchives: r.missingArchives(),
 	}, r.checkRemovals()
@@ -197,8 +202,9 @@ func (r reader) currentService(ctx context.Context, s ServiceChange) (*Service, 
 	return &Service{Observed: seen}, nil
 }
 
-// withAdoptions reloads the Compose files of a new stack if leftover or restored volumes show that folders were already adopted. The first load could
-// not know that, because the stack had no services. The plan stays the same, since all services get new instances anyway.
+// withAdoptions reloads the Compose files of a new stack if leftover or restored volumes show that server folders were already adopted, that is, copied
+// into volumes by adopt_folders. Such a folder must remain a volume, however the services mount it. The first load could not know about these
+// folders, because the stack had no services. Terraform's plan stays the same, since all services get new instances anyway.
 func (r reader) withAdoptions(ctx context.Context) (Change, error) {
 	c := r.change
 	if r.change.priorState != nil {

@@ -17,8 +17,12 @@ import (
 
 // This file validates the argument `volumes` and plans the imports that fill new volumes, from import_from or from an adopted folder. It also tells
 // the user where the data of each new volume comes from.
+//
+// An adopted folder is a server folder that the argument adopt_folders turns into a volume. In a renderer.Volume, Common describes a volume that the
+// stack owns, and is nil for an external one. A volume has a key in the Compose files, and a name in Incus; f.composeKeys maps the name to the key.
+// A remount is a path in a container whose data is in another location after the change.
 
-// storageOf returns the settings for a volume, with the source of its import resolved. v must already have the key under which it exists in Incus.
+// storageOf returns the settings for a volume, with the source of its import resolved. v.Common.Name must already be the volume's name in Incus.
 func (f facts) storageOf(v renderer.Volume) Storage {
 	key := f.composeKeys[v.Common.Name()]
 	s := f.builder.VolumeSettings[key]
@@ -73,6 +77,7 @@ func (f facts) planStorage(wants []plan.Request, remounts []remount) (p storageP
 }
 
 // checkVolumeKey returns an error if the element of `volumes` with the given key cannot take effect. mounted holds the mounted volumes by key.
+// Images can declare volumes too, so every key is accepted while an image can't be read.
 func (f facts) checkVolumeKey(key string, mounted map[string]renderer.Volume) error {
 	if s := f.builder.VolumeSettings[key]; s.AcceptData != "" && !f.builder.storageChoices[key].isShared && len(f.imageErrors) == 0 {
 		return refuse("volumes has accept_data for %q, which is not in shared storage. Remove it", s.UserKey)
@@ -82,6 +87,8 @@ func (f facts) checkVolumeKey(key string, mounted map[string]renderer.Volume) er
 	}
 
 	keys := slices.Concat(slices.Sorted(maps.Keys(mounted)), slices.Sorted(maps.Keys(f.builder.sharedFolders())))
+
+	// The key is no mounted volume. It may still name a VOLUME that an image declares below a mount, but such a folder can only be imported into.
 	s, inner := f.builder.VolumeSettings[key], f.nestedImageVolumes()
 	at := slices.IndexFunc(inner, func(v dataPath) bool { return v.key() == key })
 	switch {
@@ -136,7 +143,7 @@ func (f facts) planVolume(v renderer.Volume, s importSource, remounts []remount)
 	case f.deployed.isUnfinishedImport(stored):
 		p.warnings.Addf("Import is unfinished", "volume %s has what the import of a failed update has copied, which may be outdated or incomplete. "+
 			"To copy again, set import_from. To start empty, give the volume another name.", name)
-	// The volume exists, and is a leftover or was not filled from this source.
+	// An existing volume is never overwritten. Warn if it is a leftover that no service mounts now, or was not filled from this source.
 	case exists && s.ImportFrom != "" &&
 		(f.builder.volumeKeys.isUnmounted[name] || !strings.Contains(stored.Config[app.KeyImported], "from "+s.ImportFrom+" at ")):
 		p.warnings.Addf("Nothing is imported", "volume %s exists, so %s is not read. Its last import: %s. To import, destroy the stack, and rename the volume "+
@@ -179,13 +186,13 @@ func (f facts) mayWriteToSource(source, volumeName string, remounts []remount) b
 		slices.ContainsFunc(remounts, func(m remount) bool { return m.from.isServerFolder() && m.to.storageName() == volumeName })
 }
 
-// planImportInDowntime plans an import that runs while the stack's services are stopped. written is the user's name for the volume.
-func (f facts) planImportInDowntime(i deploy.Import, written string) (p storagePlan) {
+// planImportInDowntime plans an import that runs while the stack's services are stopped. userKey is the user's name for the volume.
+func (f facts) planImportInDowntime(i deploy.Import, userKey string) (p storagePlan) {
 	i.WaitsForStop = true
 	p.imports = []deploy.Import{i}
 
 	text := fmt.Sprintf("%s is volume %s, and gets a copy of %s while all services are stopped, which adds to the downtime. "+
-		"The source stays as it is, and a failed update returns to it.", written, i.Volume.Common.Name(), i.From)
+		"The source stays as it is, and a failed update returns to it.", userKey, i.Volume.Common.Name(), i.From)
 	if i.AdoptRoot != "" {
 		text += " " + staleFolderText
 	}

@@ -21,7 +21,7 @@ type Work struct {
 	Deployment    deploy.Stack
 	Folders       []deploy.Folder // server folders in which the apply must find files
 	SharedFolders []deploy.Folder // like Folders, in shared storage
-	Move          *move.Move      // nil on a standalone server
+	Move          *move.Move      // moves the stack's data between nodes if needed; nil on a standalone server
 	Warnings      app.Warnings
 	HeldWarnings  app.Warnings // warnings about images that keep their build, although their tag has a newer one
 	ImageErrors   []error      // one error for each image whose metadata could not be read
@@ -45,11 +45,14 @@ func (c Change) Inspect(ctx context.Context, e *rollout.Engine, files *incus.Cli
 		return &Work{}, c.Refusal
 	}
 
+	// Read the server as if the instances that the change abandons on offline nodes were already gone.
 	r, err := newReader(ctx, c, e.AsIfAbandoned(recordsOf(c.copiesToAbandon)), files)
 	if err != nil {
 		return &Work{}, err
 	}
-	inheritedDigests, heldWarnings, err := r.inheritedBuilds(ctx) // this comes first, so that a plan with -replace fails before anything is destroyed
+	// A service that starts on existing data may have to keep the build that last ran on that data. This is decided first, so that a plan with -replace
+	// fails before anything is destroyed.
+	inheritedDigests, heldWarnings, err := r.inheritedBuilds(ctx)
 	if err != nil {
 		return &Work{Warnings: heldWarnings}, err
 	}
@@ -149,7 +152,7 @@ func (a Arguments) ReplacementBlocker(running Services, applied string) string {
 	for _, s := range running.Sorted() {
 		next := s.ImageInfo.Database
 		next.Version = a.Overrides[s.Name].UpgradeTo
-		if s.ImageInfo.Precedes(next) {
+		if s.ImageInfo.Precedes(next) { // upgrade_to names a later version than the running database has
 			return "upgrade the database of service " + s.Name
 		}
 	}

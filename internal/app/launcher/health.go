@@ -42,7 +42,8 @@ const (
 // Tracker derives a Status from the check results since the instance started. It reads no clock, and counts only the durations passed to Record, so
 // that the time for which an instance is frozen doesn't count.
 type Tracker struct {
-	// WasSick is set if the watcher has restarted the instance for being unhealthy, and no check has passed since.
+	// WasSick is set if the watcher has restarted the instance for being unhealthy, and no check has passed since. Backoff.IsSick carries this fact
+	// across the restart.
 	WasSick bool
 
 	hasPassed   bool
@@ -99,7 +100,7 @@ func (t *Tracker) Record(w Watch, passed bool, elapsed time.Duration) {
 // NeedsRestart reports whether an instance that was once healthy has been unhealthy for long enough to be restarted. An instance that has never
 // passed a check is not restarted, because it may still be migrating its data.
 func (t *Tracker) NeedsRestart(w Watch) bool {
-	hasBeenHealthy := t.hasPassed || t.WasSick
+	hasBeenHealthy := t.hasPassed || t.WasSick // the watcher only restarts an instance that was healthy before, so WasSick implies that too
 	unhealthyLongEnough := t.isUnhealthy && t.failingFor >= unhealthyRestartDelay
 	restartsAreEnabled := w.RestartTimeout > 0
 	return restartsAreEnabled && hasBeenHealthy && unhealthyLongEnough

@@ -27,9 +27,10 @@ type Listing struct {
 	Exposed  []string            `json:"exposed,omitempty"`  // such as "80/tcp" or "7000-7010/udp"
 	Networks map[string][]string `json:"networks,omitempty"` // the service's host names, by network
 	Joins    string              `json:"joins,omitempty"`    // the App whose network namespace the service shares
-	// SecretLabels lists the names of the labels that contain a secret. These labels are left out of Labels.
+	// SecretLabels lists the names of the labels that contain a secret and are left out of Labels.
+	// With share_secret_labels, they stay in Labels instead, and Reveal fills in their values.
 	SecretLabels []string `json:"secret,omitempty"`
-	// Hidden leaves the service out of all API responses, because a route could lose its authentication without one of the SecretLabels labels.
+	// Hidden leaves the service out of all API responses, because one of the omitted SecretLabels may be the one that makes a proxy require a login.
 	Hidden bool `json:"hidden,omitempty"`
 	// Closed lists the service with its labels, but with an address that no proxy can reach. It is set during an update in which a proxy could
 	// otherwise route requests to a new version according to outdated labels.

@@ -66,7 +66,7 @@ func (r *resource) compareWithDocker(mnt mountInfo) {
 func (r *resource) checkUndeclaredMounts(s compose.InspectedService) {
 	for _, m := range r.project.containerOf(s.Name).Mounts {
 		isWritableBind := m.Type == "bind" && m.RW
-		if isWritableBind && r.project.isUndeclared(s, m) && (roleClues{source: m.Source}).role() != systemFiles {
+		if isWritableBind && r.project.isUndeclared(s, m) && (roleClues{source: m.Source}).role() != systemFiles { // paths such as /dev hold no data
 			r.refusef("in Docker, service %s has %s at %s, but its files don't. Add that mount, and run this command again.", s.Name, m.Source, m.Destination)
 		}
 	}
@@ -103,7 +103,8 @@ func (r *resource) adopt(mnt mountInfo, folder string) {
 	}
 }
 
-// leaveOnServer keeps a mount's data at its path on the server, and adds a comment with the reason.
+// leaveOnServer keeps a mount's data at its path on the server, and adds a comment with the reason. Only an absolute path stays a server folder by
+// itself, so a relative path or a volume needs an override.
 func (r *resource) leaveOnServer(mnt mountInfo, why string) {
 	if mnt.isRelative() || !mnt.isBind() {
 		r.mountFromServer(mnt)

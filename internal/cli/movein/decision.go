@@ -8,6 +8,9 @@ import (
 
 // This file decides how each mount is migrated. Where possible, an application's data moves into an Incus volume, so that rollbacks restore it. A
 // folder stays on the server if other stacks or people use it too, because they would not see the data written to the volume.
+//
+// A mount's role is a guess at its purpose (applicationData, userFiles or systemFiles), and its content says what exists at its path now. isCopyable
+// means that the source is a relative path, and small enough for the provider to read and copy in every apply.
 
 // action says how a mount moves to Incus.
 type action string
@@ -38,6 +41,7 @@ func decide(mnt mountInfo, all []mountInfo) decision {
 	top := outermost(mnt, all)
 	group := slices.DeleteFunc(slices.Clone(all), func(other mountInfo) bool { return !contains(top, other) })
 	isWritten := slices.ContainsFunc(group, func(other mountInfo) bool { return !other.ReadOnly && overlap(mnt, other) })
+	// isAlone: all mounts of the group are the same source (volumeKey) in the same stack, which several of its services may mount.
 	isAlone := !slices.ContainsFunc(group, func(other mountInfo) bool { return other.stack != mnt.stack || other.volumeKey() != mnt.volumeKey() })
 
 	switch {
@@ -106,7 +110,9 @@ func outermost(mnt mountInfo, all []mountInfo) mountInfo {
 }
 
 // isConfiguration reports whether a mount holds configuration files, so that a copy is all that the service needs. isAlone means that no other mount
-// shares its files, and isWritten that some mount can write to them.
+// shares its files, and isWritten that some mount can write to them. The source must be copyable, and one of these:
+//   - a single file, unless it is both shared and writable
+//   - a folder that is neither shared nor writable, and doesn't seem to hold the user's own files
 func isConfiguration(mnt mountInfo, isAlone, isWritten bool) bool {
 	if !mnt.isCopyable {
 		return false
@@ -155,7 +161,8 @@ func decideVolume(mnt mountInfo) decision {
 	return decision{action: imported}
 }
 
-// decideRelative decides for a bind mount with a relative source that is not shared.
+// decideRelative decides for a bind mount with a relative source that is not shared. Existing data is imported. An empty or missing folder starts
+// empty if it is copyable, and otherwise stays on the server.
 func decideRelative(mnt mountInfo) decision {
 	switch {
 	case mnt.content != emptyFolder && mnt.content != missingFolder:

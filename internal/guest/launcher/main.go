@@ -110,11 +110,13 @@ func start(s launcher.Settings) error {
 		awaitStop()
 	}
 
-	_ = os.Mkdir(launcher.Folder, 0o755)     // fails unless the launcher runs as root
-	if s.RestartOnFailure && hasStopHook() { // Compose's `restart: on-failure`
+	_ = os.Mkdir(launcher.Folder, 0o755) // the folder for runtime state is in /dev, so this fails unless the launcher runs as root
+
+	// For Compose's `restart: on-failure`, Incus restarts the container after every exit, and an LXC hook on the server stops it after a successful one.
+	if s.RestartOnFailure && hasStopHook() {
 		warnOnError("ask Incus for restarts", askForRestarts())
 	}
-	mountErr := mountNestedDisks() // must come before the first health check
+	mountErr := mountNestedDisks() // mounts the disks that lie inside other disks; must come before the first health check
 	if s.HasWatcher {
 		warnOnError("start the health checks", startWatcher())
 	}
@@ -155,11 +157,13 @@ func start(s launcher.Settings) error {
 		}
 	}
 
-	_ = os.WriteFile(preparedFile, nil, 0o644)
+	_ = os.WriteFile(preparedFile, nil, 0o644) // like Mkdir above, this fails without root, and runHook doesn't wait for the file then
 	// A command that drops capabilities must not be process 1, or every later `incus exec` would lack them too.
 	s.Init = s.Init || (os.Getpid() == 1 && launcher.DropsCapabilities(s.Command, lookupIn(s.Dir)))
+
+	// Either the launcher stays the program's parent, to restart it or to act as init, or the program replaces the launcher (after the switch).
 	switch staysParent := s.RestartOnFailure || s.Init; {
-	case staysParent && launcher.NeedsProcess1(s.Command, lookupIn(s.Dir)): // the image's init system must be process 1
+	case staysParent && launcher.NeedsProcess1(s.Command, lookupIn(s.Dir)): // not possible: the image's own init system must be process 1
 	case s.RestartOnFailure:
 		return restartOnFailure(append([]string{launcher.Path, launcher.Exec}, s.Command...), s.StopSignal)
 	case s.Daemon:
@@ -170,8 +174,8 @@ func start(s launcher.Settings) error {
 	return execCommand(s, s.Command)
 }
 
-// awaitStop idles instead of starting the program, in an instance that its stack has abandoned while the node was offline. The launcher must not
-// simply exit: `incus cluster restore` might fail, and Incus would restart the instance.
+// awaitStop idles instead of starting the program, in an instance that its stack has abandoned: while the node was offline, the stack
+// started another instance elsewhere. The launcher must not simply exit: `incus cluster restore` might fail, and Incus would restart the instance.
 func awaitStop() {
 	fmt.Fprintln(os.Stderr, "launcher: the stack has given this instance up, so its program doesn't start. The next apply deletes it.")
 	signals := make(chan os.Signal, 8)

@@ -37,7 +37,9 @@ func (n Network) withLock(ctx context.Context, action string, do func(context.Co
 	defer release()
 
 	n.Engine = engine
-	_ = engine.RestoreRules(ctx, n.owner()) // if lost firewall rules can't be restored, the next plan warns about them again
+
+	// Put back any of the network's firewall rules that the server has lost. An error is ignored, because the next plan warns about them again.
+	_ = engine.RestoreRules(ctx, n.owner())
 	state, err := n.read(ctx)
 	if err != nil {
 		return n.failure(action, err, nothingChanged)
@@ -153,7 +155,7 @@ func (n Network) reconcileBridge(ctx context.Context) error {
 // reconcileLinks creates or replaces the links as needed, and waits until they can reach each other.
 func (n Network) reconcileLinks(ctx context.Context, state serverState) error {
 	set := n.linkSet(state)
-	if shouldDeferLinkUpdate(set) { // the links work, and an offline node would not learn the key of a new link
+	if shouldDeferLinkUpdate(set) { // the links work, but a node is offline, and would not learn the encryption key of a new link
 		return nil
 	}
 
@@ -185,8 +187,8 @@ func (n Network) Destroy(ctx context.Context) error {
 	})
 }
 
-// delete removes the links, the IP allocation table and the bridge. The bridge goes last, because a refresh finds the network by its bridge, and must
-// still find a network that is only partly deleted.
+// delete removes the links, the Incus profile that stores the IP allocation table, and the bridge. The bridge goes last, because a refresh finds the
+// network by its bridge, and must still find a network that is only partly deleted.
 func (n Network) delete(ctx context.Context, state serverState) error {
 	if err := links.Delete(ctx, n.Engine, links.Of(state.project, n.owner())); err != nil {
 		return err

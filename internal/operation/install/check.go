@@ -90,7 +90,8 @@ func (b Backup) checkRepositoryFolder(ctx context.Context, p placement) error {
 		return nil
 	}
 
-	// Incus checks the folder as a disk of an instance like the agent. The agent's request only supplies the node and the settings, so it needs no secrets.
+	// Incus has no API for the files of the host, so MissingHostPath asks it to validate an instance that has the folder as a disk. That instance takes
+	// its node and its settings from the agent's request, which therefore needs no secrets.
 	want, err := b.request(p, backup.Secrets{})
 	if err != nil {
 		return b.installer().failure("start its agent", err)

@@ -44,7 +44,7 @@ func (j *Job) checkScope(ctx context.Context) error {
 	}
 	for _, folder := range j.Folders {
 		overlaps := func(source string) bool { return app.PathIsWithin(source, folder) || app.PathIsWithin(folder, source) }
-		if folder != j.SharedFolder && !slices.ContainsFunc(mounted, overlaps) { // the provider itself adds j.Shared, a stack's folder in shared storage
+		if folder != j.SharedFolder && !slices.ContainsFunc(mounted, overlaps) { // the provider itself adds a stack's folder in shared storage
 			return validationError("backup.folders has %s, which it doesn't mount. Its paths of the server are: %s", folder, listed)
 		}
 	}
@@ -107,6 +107,7 @@ func (j *Job) volumeKeys() []string {
 // namesUnknownVolume reports whether an entry of backup.exclude starts with the name of a volume that doesn't exist.
 func (j *Job) namesUnknownVolume(entry string) bool {
 	key, _, _ := strings.Cut(entry, "/") // empty for an absolute path of the server
+	// FolderOf is empty unless the entry lies in one of backup.folders.
 	return key != "" && j.FolderOf(entry) == "" && !slices.Contains(j.volumeKeys(), key)
 }
 

@@ -27,7 +27,8 @@ func (s Sandbox) Rehearse(ctx context.Context) (app.Warnings, error) {
 
 	f.Doing, f.Now = "start the new version on a copy of its data", append(f.Now, "The old version was never stopped, and its data is untouched.")
 	if errors.Is(f.Kind, ErrUnhealthy) {
-		// f.Advice lists what the sandbox lacks. Move it to the description of the current state, to make room for the real advice.
+		// Run has filled f.Advice with what the sandbox lacks, compared with the live instances. Move that text to f.Now, the sentences about the
+		// current state, to make room for the real advice.
 		f.Kind, f.Now = rollout.ErrRehearsal, append(f.Now, f.Advice+" If the software needs that to start, set rollout.rehearse = false.")
 		f.Advice = "Fix the cause and apply again, or undo your change."
 		if r.wasClonedUnfrozen {
@@ -59,7 +60,7 @@ func (r *rehearsal) cloneVolumes(ctx context.Context, live restore.Live, names m
 	}
 
 	owner, instances := rollout.OwnerOf(r.Wants), r.Engine.Instances()
-	// A moment is a set of temporary snapshots, which exist only until they are cloned.
+	// A moment is a set of temporary snapshots, which exist only until they are cloned. Only the last case below gives it instances to freeze.
 	moment := restore.Moment{Live: restore.Live{Volumes: live.Volumes}, Purpose: temporary.SandboxName(owner), FreezeTimeout: restore.DefaultPause}
 	agent, canThaw := temporary.Thawer(project)
 	switch {

@@ -150,7 +150,8 @@ func (r *Resource) Delete(ctx context.Context, req resource.DeleteRequest, resp 
 	switch {
 	case !isReplacedUnderSameName:
 		err = network.Destroy(timeoutCtx)
-	case !r.WasCreated(network.Want.Name): // with create_before_destroy, the links already belong to the new resource
+	case r.WasCreated(network.Want.Name): // with create_before_destroy, the new resource already exists and owns the links, so delete nothing
+	default:
 		err = network.DeleteLinks(timeoutCtx)
 	}
 	resp.Diagnostics.Append(r.DiagnoseResult(ctx, network.Want.Name, nil, err)...)

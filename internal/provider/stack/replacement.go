@@ -17,8 +17,8 @@ import (
 // still exists, and then destroys the old stack first. A problem that only the creation noticed would leave the user without a running stack, so it
 // has to be found in the plan.
 
-// recordCreation records what a planned creation will need and provide. The images go into the private state, for a destroy that may precede the
-// creation. The names of the services are announced to the plans of Apps that use them.
+// recordCreation records what a planned creation will need and provide. Its images go into the private state, so that the destroy of a replacement
+// keeps them on the server. The names of its services go into Claims, so that the plans of Apps that use them don't report them as missing.
 func (r *Resource) recordCreation(ctx context.Context, d *stack.Draft, private workload.Private) diag.Diagnostics {
 	var apps []renderer.App
 	for _, s := range d.Project.Services {
@@ -76,7 +76,7 @@ func (r *Resource) problemsAsUpdate(ctx context.Context, creation stack.Change, 
 	if blocker := w.ReplacementBlocker(); blocker != "" {
 		return []inventory.Problem{workload.RefuseReplacement(blocker)}, nil
 	}
-	// With another uplink, the new stack gets another kind of network, so the checks of an update don't apply.
+	// The argument uplink decides which kind of network the stack has. If it changes, the remaining checks of an update don't apply to the new stack.
 	if argument.PackedText(stored.Arguments, "uplink") != creation.Network.Uplink {
 		return nil, nil
 	}
@@ -92,7 +92,7 @@ func (r *Resource) problemsAsUpdate(ctx context.Context, creation stack.Change, 
 // checkReplacementArguments is the counterpart of checkReplacement for a configuration with unknown values. It rejects arguments that only an update
 // would act on, regardless of what the unknown values turn out to be.
 func (p *partialPlanner) checkReplacementArguments(ctx context.Context) diag.Diagnostics {
-	if p.state != nil || p.unknown.Has("name") {
+	if p.state != nil || p.unknown.Has("name") { // not a creation, or the old stack can't be looked up
 		return nil
 	}
 

@@ -27,12 +27,13 @@ var inPlaceArguments = []string{"backup", "rollout", "on_failure"}
 type partialPlanner struct {
 	*Resource
 	unknown argument.Unknowns
-	assumed model  // the configuration, with unknown values taken from the state or left out; see argument.AssumeUnknowns
-	state   *model // nil for a new stack
-	memory  stack.PrivateState
+	assumed model              // the configuration, with unknown values taken from the state or left out; see argument.AssumeUnknowns
+	state   *model             // nil for a new stack
+	memory  stack.PrivateState // what the last refresh has stored in Terraform's private state
 }
 
-// trialPlan is the result of planning with assumed values.
+// trialPlan is the result of planning with assumed values. For an unknown variable, the Compose loader has to guess a value, and records in
+// Project.Guesses where the files use such a guess.
 type trialPlan struct {
 	change             *stack.Change // nil if planning failed
 	planned            model
@@ -49,7 +50,7 @@ func (r *Resource) planWithUnknowns(
 	if diags := config.Get(ctx, &p.assumed); diags.HasError() {
 		return nil, diags
 	}
-	if p.assumed.Secrets.IsUnknown() { // Assume doesn't list write-only arguments, but the plan needs the names of the secrets
+	if p.assumed.Secrets.IsUnknown() { // AssumeUnknowns doesn't list write-only arguments, but the plan needs the names of the secrets
 		p.unknown = append(p.unknown, argument.Unknown{Argument: "secrets_wo"})
 	}
 
@@ -85,7 +86,7 @@ func (r *Resource) planWithUnknowns(
 		}
 	}
 
-	// Tell the user that some checks have to wait for the apply.
+	// Tell the user that some checks have to wait for the apply. The only exception is a new stack that was checked on the server with certain results.
 	if complete := state == nil && checksOnServer && errorsAreCertain; !complete {
 		restores := state != nil && !next.RestorePoint.IsNull() && !next.RestorePoint.Equal(state.RestorePoint)
 		gap := outcome.Gap{Values: p.unknown.Names(), Checked: checksOnServer, Exists: state != nil, Restores: restores}
@@ -177,6 +178,7 @@ func (p *partialPlanner) setCertainAttributes(next *model, ifChanged, ifSame tri
 	mayChangeNodes := guessesImage && ifChanged.change.OnCluster() // another image may declare volumes, which affect the choice of nodes
 	coversAllOutcomes := p.onlyVariablesUnknown(inPlaceArguments...) && !guessesMore && !mayChangeNodes
 
+	// entries and sameEntries hold the attributes of each service in the two plans. An attribute stays known only if it is certain and equal in both.
 	entries, sameEntries := entriesOf(ifChanged.planned.Services), entriesOf(keepLegacyValues(ifSame.planned.Services, p.state, ifSame.change.Project))
 	for _, s := range ifChanged.change.Project.Services {
 		for key, value := range entries[s.Name] {

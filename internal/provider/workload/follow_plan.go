@@ -44,7 +44,7 @@ func (p *Planning) decideImage(c *Common) {
 	switch {
 	case !restores:
 		build = p.followTag(build)
-	case p.Plan.ReplacesCluster(): // a cluster that is formed again from a restore point keeps its build
+	case p.Plan.ReplacesCluster(): // a database cluster that is formed again from a restore point keeps its build
 		p.planRolloutForDigest(build.Digest)
 	default: // the apply takes the build from the restore point
 		return
@@ -95,11 +95,12 @@ func (p *Planning) planRolloutForDigest(digest string) {
 }
 
 // followTag plans the update to the tag's latest build, unless there is none or it is held back. It returns the build that the workload gets.
-func (p *Planning) followTag(present follow.Build) follow.Build {
-	p.planRolloutForDigest(present.Digest)
+func (p *Planning) followTag(running follow.Build) follow.Build {
+	p.planRolloutForDigest(running.Digest)
 	record := p.tag.record
-	record.Running = present
-	// A plan that runs the health checks should only report problems, and not that a build is waiting for min_age.
+	record.Running = running
+	// The nightly update job ends with a plan that runs the health checks, and reports all its warnings. That plan should only warn of problems, and
+	// not that a build is waiting for min_age.
 	p.Draft.tags.IsNightlyCheck = p.Connection.Known() && p.Connection.ChecksHealth
 
 	// Decide returns one decision for each image, and calls tryUpdate if the tag has moved.
@@ -110,18 +111,18 @@ func (p *Planning) followTag(present follow.Build) follow.Build {
 
 	// Stay on the running build. tryUpdate may have overwritten the plan, so plan again.
 	p.tag.update = nil
-	p.Draft.keepRunningVersion(p.tag.record, present.Digest, p.seen)
-	p.planRolloutForDigest(present.Digest)
-	return present
+	p.Draft.keepRunningVersion(p.tag.record, running.Digest, p.seen)
+	p.planRolloutForDigest(running.Digest)
+	return running
 }
 
 // tryUpdate plans the update to the tag's latest build and records it in p.tag.update. It returns the reason to hold the update back, or "" if there is
-// none.
+// none. If the plan has no instance to replace, there is no update: p.tag.update stays nil, and the result is "" too.
 func (p *Planning) tryUpdate(tag follow.Tag) string {
 	d, record := p.Draft, &p.tag.record
 	planWithoutUpdate := *p.Plan
 	p.planRolloutForDigest(tag.Latest.Digest)
-	if !p.ReplacesInstance() { // a workload without instances gets its present build first, so that the update has something to roll back to
+	if !p.ReplacesInstance() { // a workload without instances gets the build that it last ran first, so that the update has something to roll back to
 		return ""
 	}
 
@@ -142,7 +143,7 @@ func (p *Planning) tryUpdate(tag follow.Tag) string {
 func (p *Planning) planForDisplay() plan.Plan {
 	shown := *p.Plan
 	if u := p.tag.update; u != nil {
-		from, to := follow.ShownVersions(p.Draft.Want.App.Image, u.From, u.To, "") // "" results for a version that doesn't fit the tag
+		from, to := follow.ShownVersions(p.Draft.Want.App.Image, u.From, u.To, "") // each result is empty if that version doesn't fit the tag
 		shown.From, shown.To = cmp.Or(from, shown.From), cmp.Or(to, shown.To)
 		shown.Change, _ = version.Classify(shown.Versions, shown.From, shown.To)
 	}

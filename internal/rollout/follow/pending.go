@@ -40,8 +40,8 @@ func (r *Record) Track(ctx context.Context, s Source, p Policy, now time.Time, r
 
 	previousCheck := r.CheckedAt
 	r.addPending(now, installed, p.MinAge)
-	// The nightly update job applies, and then plans once more to verify that nothing is left to do. For that plan, keep the time of the apply, so that a
-	// build that has become old enough in between doesn't show up as a missed update.
+	// The nightly update job applies, and then plans once more to verify that nothing is left to do. Plans use CheckedAt as the current time.
+	// For that last plan, keep the time of the apply, so that a build that has become old enough in between doesn't show up as a missed update.
 	if p.IsNightlyCheck && now.Sub(previousCheck) < maxNightlyJobDuration {
 		r.CheckedAt = previousCheck
 	}
@@ -57,7 +57,7 @@ func (r *Record) Track(ctx context.Context, s Source, p Policy, now time.Time, r
 // addPending makes Latest the last entry of Pending, and updates CheckedAt. If the tag has returned to an earlier pending build, the builds after that one
 // count as withdrawn and are dropped. installed is when the running instance was created.
 func (r *Record) addPending(now, installed time.Time, minAge time.Duration) {
-	if !r.Moved() {
+	if !r.Moved() { // the tag still points to the running build; CheckedAt then only tells ageStart since when the tag may have moved
 		r.Pending = nil
 		if minAge > 0 && now.Sub(r.CheckedAt) > time.Hour { // at most hourly, because every new value changes the Terraform state
 			r.CheckedAt = now

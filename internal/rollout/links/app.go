@@ -28,7 +28,7 @@ import (
 // node. Bridge.Link holds the settings that all links of the bridge share, and its map Nodes has each node's end of the tunnel, if there is a tunnel.
 
 // buildVariable is an environment variable that holds the digest of the link program, so that a new build replaces the link. Nothing else would trigger
-// that: the engine doesn't hash the program file, and it updates tags in place.
+// a replacement: the program file is marked Secret, which keeps it out of the engine's hashes, and the tag app.KeyLinkBuild is updated in place.
 const buildVariable = "HOMELABOPS_LINK_BUILD"
 
 // settingsJSON returns the link.Settings that the link reads from its environment at startup.
@@ -37,7 +37,7 @@ func (p *Placement) settingsJSON() string {
 	settings := link.Settings{Address: netip.PrefixFrom(shared.Address, p.Bridge.Gateway.Bits()), Gateway: p.Bridge.Gateway.Addr()}
 	if tunnelEnd, hasTunnel := shared.Nodes[p.Node.Name]; hasTunnel {
 		settings.Tunnel = &link.Tunnel{Own: tunnelEnd.LinkAddress, Port: shared.Port, Plain: shared.IsUnencrypted}
-		settings.Learns = shared.LearnsHosts // the link answers DNS queries from names that it learns, instead of from its configuration
+		settings.Learns = shared.LearnsHosts // the link finds out the instances' DNS names itself, instead of getting a list
 	}
 	text, _ := json.Marshal(settings) // can't fail for addresses
 	return string(text)
@@ -123,7 +123,7 @@ func withoutLocking(e *rollout.Engine) *rollout.Engine {
 }
 
 // start creates or replaces a link unless it is current, and then reads the public key of its tunnel. A new link takes its storage pool and its limits
-// from the owner's Apps.
+// from the owner's Apps, in the same way as the provider's temporary toolbox containers do.
 func (l *Set) start(ctx context.Context, p *Placement, ownerApps []plan.Request) error {
 	if !p.isCurrent() {
 		template, err := l.Engine.ToolboxHostFor(ctx, ownerApps)

@@ -110,6 +110,7 @@ func (c *projectCheck) checkInstances(planned []plannedInstance) {
 		c.add(asError, c.rules.CheckInstance(n.Instance)...)
 		c.add(asError, c.rules.CheckRequiredLimits(n.Instance)...)
 		isRenamed := c.Plan.StableNames && n.task.Current != nil // the new instance takes over the name of the old one
+		// A rename gives an instance a new cloud-init ID, and restoring the old ID means writing a volatile.* key.
 		if isRenamed && inventory.HasCloudInit(n.Config) && c.rules.ProtectsVolatileKeys(n.VM) {
 			c.add("cloud-init may run again", fmt.Errorf("the update renames instances, and project %q doesn't let the provider keep their cloud-init ID. "+
 				"If a renamed instance starts again, for example in a rollback, cloud-init repeats its commands. To avoid this, set %s = allow on the project",
@@ -132,9 +133,9 @@ func (c *projectCheck) checkNodes(planned []plannedInstance) {
 		if node, known := c.Site.Fleet.Node(n.task.Replica.Node); known {
 			c.add(asError, c.rules.CheckNode(node.Name, node.Groups))
 		}
-		for _, move := range n.task.Data {
-			changesNode := move.From.Node != "" && move.Where != ""
-			if changesNode && c.Site.AtLeast(6, 22) { // Incus forbids such a copy since 6.22
+		for _, move := range n.task.Data { // the volumes that move to another pool or node
+			changesNode := move.From.Node != "" && move.Where != "" // Where is the target node or cluster group
+			if changesNode && c.Site.AtLeast(6, 22) {               // Incus forbids such a copy since 6.22
 				c.add(asError, fmt.Errorf("volume %q can't move %s, because Incus forbids copies between nodes in the restricted project %q. "+
 					"Keep the replica on its node", move.Volume, move.Route(), c.rules.Name))
 			}

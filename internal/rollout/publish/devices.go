@@ -103,8 +103,8 @@ func devicesOf(backend Backend, bindings []app.Published, relayTarget string) de
 	return all
 }
 
-// canProbe reports whether a probe device (see probesOf) can test that the ports of p are free. A probe is a relay, which needs a container and a
-// socket for each port. DHCP ports are never probed.
+// canProbe reports whether a probe device (see probesOf) can test that the ports of p are free. A probe is a relay, which works only for a
+// container, and opens one socket for each port, so a large range can't be probed. DHCP ports are never probed.
 func canProbe(p app.Published, isVM bool) bool {
 	return !isVM && p.Count <= app.MaxRelayed && !p.HasDHCP()
 }
@@ -124,7 +124,7 @@ func probesOf(bindings, relays []app.Published, hostAddresses []incus.HostAddres
 		at := relayKey{protocol, address}
 		text := fmt.Sprint(port)
 		p := app.Published{Protocol: protocol, Listen: port, Count: 1}
-		if !address.IsUnspecified() { // a wildcard socket conflicts with all others, of both IP versions
+		if !address.IsUnspecified() { // a wildcard socket conflicts with all others, of both IP versions, which p expresses by having no address
 			p.Address = address
 		}
 		if slices.ContainsFunc(relays, p.Overlaps) {

@@ -181,9 +181,9 @@ func (p *Publisher) Release(ctx context.Context, i *inventory.Instance) error {
 	return p.eachNode(ctx, func(n nodeInstances) error { return p.moveAwayFrom(ctx, n, n.named(i.Name), noDevices) })
 }
 
-// ReleaseOrClose is like Release, but closes the ports as Close does if no other instance can take them. Call it before stopping an instance. Incus itself
-// removes NAT only after the stop. A connection that begins during the stop would stay routed to the old IP address, and hang until a successor
-// has that address.
+// ReleaseOrClose is like Release, but closes the ports as Close does if no other instance can take them. Call it before stopping an instance, because
+// Incus itself removes NAT only after the stop. A connection that begins during the stop would stay routed to the old IP address, and hang until a
+// successor has that address.
 func (p *Publisher) ReleaseOrClose(ctx context.Context, i *inventory.Instance) error {
 	return p.eachNode(ctx, func(n nodeInstances) error { return p.moveAwayFrom(ctx, n, n.named(i.Name), devicesToCloseBeforeStop) })
 }
@@ -253,7 +253,7 @@ func (p *Publisher) ProbePorts(ctx context.Context) error {
 	})
 }
 
-// ProbePortsIn is like ProbePorts, for an App without a running container. future describes the instance that will get the ports, and helper names a temporary
+// ProbePortsIn is like ProbePorts, for an App without a running container. planned describes the instance that will get the ports, and helper names a temporary
 // container on the same node, which gets the probe devices. ProbePortsIn skips ports that other instances have, because the same apply may free them. It
 // takes no lock, so it must not run concurrently with another method.
 func (p *Publisher) ProbePortsIn(ctx context.Context, helper string, planned Backend, project inventory.Project) error {

@@ -135,7 +135,7 @@ func (c *Client) warnOfKill(raw *incus.Instance, timeout time.Duration) {
 		lost = "The data on its volumes, and any snapshot taken after the stop, may be incomplete."
 	}
 	initAdvice := ""
-	// Without an init process, a command that is set in raw.lxc (RawLXCKey) runs as process 1.
+	// Without an init process, a command that is set in raw.lxc runs as process 1. Missing launcher settings mean that there is no init process.
 	if settings, _ := launcher.Parse(raw.Config[launcher.Key]); !settings.Init && lxc.SetsCommand(raw.Config[renderer.RawLXCKey]) {
 		initAdvice = ", or init = true: process 1 ignores each signal for which it has no handler"
 	}
@@ -154,8 +154,8 @@ func (c *Client) ExpectExit(ctx context.Context, i *inventory.Instance) error {
 	return err
 }
 
-// disableRestarts makes sure that Incus will not restart an instance automatically after its next stop. It returns the instance as it was before. The
-// instance is nil if it no longer exists, or if there is an error.
+// disableRestarts turns off the automatic restarts of an instance, unless Incus refuses any change to it. It returns the instance as it was before.
+// Callers have nothing to stop if that is nil: either the instance no longer exists and the error is nil too, or there is an error.
 func (c *Client) disableRestarts(ctx context.Context, name string) (*incus.Instance, error) {
 	raw, _, err := c.Incus.GetInstance(ctx, name)
 	if err == nil && app.IsTrue(raw.ExpandedConfig[renderer.RestartKey]) {
@@ -181,7 +181,8 @@ func isUnchangeable(err error) bool {
 	return !retry.Temporary(err) && !errors.Is(err, incus.ErrForbidden)
 }
 
-// awaitRestart waits for an automatic restart that may already have begun. Incus reports a restarting instance as stopped.
+// awaitRestart waits for an automatic restart that may have begun before restarts were turned off. Incus reports a restarting instance as stopped,
+// so a stop request would have no effect until the instance runs again.
 func (c *Client) awaitRestart(ctx context.Context, name string) {
 	for end := c.Clock.Now().Add(retry.RestartTimeout); c.isStopped(ctx, name) && c.Clock.Now().Before(end); {
 		if c.Clock.Sleep(ctx, retry.BusyDelay) != nil {
@@ -190,7 +191,7 @@ func (c *Client) awaitRestart(ctx context.Context, name string) {
 	}
 }
 
-// ResumeRestarts turns automatic restarts back on after inventory.PauseRestarts, and starts the instance if it crashed while they were off. It does
+// ResumeRestarts turns automatic restarts back on after they were turned off, and starts the instance if it crashed in the meantime. It does
 // not start an instance whose program is allowed to exit (app.KeyExitPolicy).
 func (c *Client) ResumeRestarts(ctx context.Context, name string) error {
 	raw, err := c.resumeRestarts(ctx, name)
@@ -200,7 +201,7 @@ func (c *Client) ResumeRestarts(ctx context.Context, name string) error {
 	return c.start(ctx, name)
 }
 
-// resumeRestarts undoes disableRestarts. It returns the instance as it was before.
+// resumeRestarts undoes disableRestarts. Unlike ResumeRestarts, it starts nothing. It returns the instance as it was before.
 func (c *Client) resumeRestarts(ctx context.Context, name string) (*incus.Instance, error) {
 	raw, _, err := c.Incus.GetInstance(ctx, name)
 	if err != nil {

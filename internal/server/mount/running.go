@@ -83,7 +83,8 @@ func Find(ctx context.Context, server Incus, i *inventory.Instance, files []rend
 func (t table) checkDisk(d disk, i *inventory.Instance) []Hidden {
 	covering := t.mountAt(d.path)
 	switch {
-	// A tmpfs is mounted above the disk, or in place of a volume. At the path of a host folder, a tmpfs may be that folder itself.
+	// A tmpfs is mounted above the disk, or in place of a volume. A tmpfs at the exact path of a host folder is no problem, because the host may keep
+	// that folder in a tmpfs.
 	case covering.isTmpfs() && (covering.mountPoint != d.path || d.isVolume):
 		problem := fmt.Sprintf("a tmpfs at %s hides %s, so its data is only in memory", covering.mountPoint, d)
 		advice := "Choose a path outside " + covering.mountPoint
@@ -112,9 +113,9 @@ func (t table) checkDisk(d disk, i *inventory.Instance) []Hidden {
 	return all
 }
 
-// volumeSource is the mount source that identifies a tmpfs which Incus has mounted on a VOLUME of an image. Incus 6.4 to 7.0.1, and 7.1 to 7.3, do
-// that unless a disk has exactly the path of the VOLUME. Software that mounts a tmpfs in its own data, such as Docker or the kubelet, uses other
-// sources.
+// volumeSource is the mount source that identifies a tmpfs which Incus has mounted on a VOLUME of an image. A VOLUME is a path that the Dockerfile
+// declares, not an Incus volume. Incus 6.4 to 7.0.1, and 7.1 to 7.3, mount such a tmpfs unless a disk has exactly the path of the VOLUME. Software
+// that mounts a tmpfs in its own data, such as Docker or the kubelet, uses other sources.
 const volumeSource = "none"
 
 // runPath gets a tmpfs if it is empty in the image. Host paths that are mounted below it are sockets rather than data, so hiding them loses nothing.

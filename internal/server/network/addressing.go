@@ -9,6 +9,9 @@ import (
 )
 
 // This file describes the fixed IP addresses of a bridge. They are stored in the bridge's tags, and allocate.go assigns them.
+//
+// A link is a helper container that the bridge has on each node that needs one. It answers the DNS queries for names with several possible addresses,
+// and tunnels packets to the other nodes.
 
 // Addressing holds the fixed addresses on a bridge, with which DNS names and firewall rules stay valid when an instance is replaced or moved.
 // Its JSON names are part of app.Format.
@@ -31,7 +34,7 @@ type Slot struct {
 
 // Link holds the settings that the link containers of a bridge share. If Nodes is empty, there is no tunnel between nodes.
 type Link struct {
-	Address       netip.Addr          `json:"address"`
+	Address       netip.Addr          `json:"address"` // the same on all nodes, unlike LinkNode.LinkAddress
 	Port          uint16              `json:"port,omitempty"`
 	IsUnencrypted bool                `json:"plain,omitempty"`  // the tunnel is not encrypted
 	MAC           string              `json:"mac,omitempty"`    // empty if any MAC address will do

@@ -11,7 +11,8 @@ import (
 )
 
 // This file handles different spellings of the same image name. The configuration hash on an instance includes the image name as it was written, so
-// without this, rewriting "nginx:1.28" as "docker.io/library/nginx:1.28" would replace the instance.
+// without this, rewriting "nginx:1.28" as "docker.io/library/nginx:1.28" would replace the instance. That hash covers all settings whose change
+// replaces an instance. It is called Tags.Spec on an instance, and Cold in a Rendered, the desired configuration of a replica.
 
 // SameImage reports whether two names are spellings of the same image, such as "docker:nginx:1.28" and "docker.io/library/nginx:1.28".
 func SameImage(a, b string, remotes map[string]ImageRemote) bool {
@@ -82,8 +83,8 @@ func (s DesiredState) HasImage(name string) bool {
 }
 
 // Recognize updates outdated configuration hashes on the instances in a, in memory only, so that the instances don't appear to need an update. A hash
-// is outdated if it was computed in storage format 0 or for another spelling of the image. A hash that matches neither the desired nor the previous
-// configuration is left unchanged.
+// is outdated if it was computed by an early release (storage format 0) or for another spelling of the image. A hash that matches neither the desired
+// nor the previous configuration is left unchanged.
 func Recognize(a inventory.App, rendered map[string]Rendered) {
 	for key, replica := range a.Replicas {
 		want, wanted := rendered[key]

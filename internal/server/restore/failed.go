@@ -28,7 +28,7 @@ func (s *Store) AfterFailure(before Point, all ...Failing) Point {
 		Apps: slices.Clone(before.Apps), Volumes: slices.Clone(before.Volumes),
 	}
 	for n := range p.Apps {
-		p.Apps[n].Next = nil // the updates that followed before don't follow this restore point
+		p.Apps[n].Next = nil // Next is the image that an App got after the earlier restore point, which doesn't apply to this one
 	}
 
 	for _, failing := range all {
@@ -51,8 +51,9 @@ type notKeptError struct{ error }
 
 func (e notKeptError) Unwrap() []error { return []error{ErrNotKept, e.error} }
 
-// Keep takes restore point p of data that a rollback is about to overwrite. It moves a new snapshot to a spare if the snapshot would block the
-// rollback (ZFS restores only the latest snapshot), or if the rollback is going to delete its volume. All errors match ErrNotKept.
+// Keep takes restore point p of data that a rollback is about to overwrite. It moves a new snapshot to a spare, a separate volume that no App uses,
+// if the snapshot would block the rollback (ZFS restores only the latest snapshot), or if the rollback is going to delete the snapshot's volume. All
+// errors match ErrNotKept.
 func (s *Store) Keep(ctx context.Context, p Point) error {
 	if err := s.takeAndMoveAside(ctx, p); err != nil {
 		return notKeptError{err}
@@ -68,7 +69,7 @@ func (s *Store) takeAndMoveAside(ctx context.Context, p Point) error {
 	for _, v := range p.Volumes {
 		isManaged := !v.IsUnmanaged
 		blocksRollback, err := s.Volumes.SnapshotBlocks(ctx, v.location(), v.Name, isManaged)
-		if err == nil && (blocksRollback || v.isMovedCopy) { // a rollback deletes a copy on another pool or node
+		if err == nil && (blocksRollback || v.isMovedCopy) { // isMovedCopy: the update has copied v from another pool or node, and a rollback deletes the copy
 			var spare string
 			if spare, err = s.Volumes.MoveSnapshot(ctx, v.location(), v.Name, p.Name); err == nil {
 				s.Volumes.Warn(DataKeptTitle, "what the new version has written to volume %s is in snapshot %s of volume %s in pool %s. "+
@@ -83,7 +84,7 @@ func (s *Store) takeAndMoveAside(ctx context.Context, p Point) error {
 }
 
 // RecordServed records in the named App's journal that clients could write to the new version, so that the rollback first saves the current data as
-// p. It does nothing if the App has no journal.
+// p. The journal is the stored record from which even a later apply can roll back an unfinished update. Without a journal, RecordServed does nothing.
 func (s *Store) RecordServed(ctx context.Context, name string, p Point) error {
 	a, err := s.readApp(ctx, name)
 	if err != nil || a.Journal == nil {
@@ -98,7 +99,7 @@ func (s *Store) RecordServed(ctx context.Context, name string, p Point) error {
 }
 
 // saveFailedData takes the restore point that RecordServed has requested. If an earlier apply has made that request, saveFailedData also tells
-// the user about the restore point.
+// the user about the restore point. That case is recognized by KeepAll, which only a later apply or destroy passes.
 func (s *Store) saveFailedData(ctx context.Context, p Point, keep Keeping) error {
 	err := s.Keep(ctx, p)
 	if isLaterApply := keep == KeepAll; err == nil && isLaterApply {

@@ -81,7 +81,7 @@ func (l Live) MayBeMidUpdate() bool {
 	return slices.ContainsFunc(l.Instances, func(raw incus.Instance) bool {
 		inactiveButHasRun := app.InCurrentFormat(raw.Config)[app.KeyPhase] != string(app.Active) && raw.LastUsedAt.Unix() > 0
 		isStoppedForUpdate := inventory.IsSuspended(&raw)
-		// ExchangeKey marks an instance whose volume is detached for an unfinished restore.
+		// KeyJournal holds the record for rolling back an unfinished update. ExchangeKey marks an instance whose volume is detached for a restore.
 		mayNeedRestore := raw.Config[app.KeyJournal] != "" || raw.Config[inventory.ExchangeKey] != ""
 		return inactiveButHasRun || isStoppedForUpdate || mayNeedRestore
 	})
@@ -97,7 +97,7 @@ type Moment struct {
 	Purpose       string        // part of the snapshots' name, so that moments with different purposes can coexist
 	Freeze        []string      // the instances to freeze
 	FreezeTimeout time.Duration // how long the instances may stay frozen
-	Record        PauseRecord   // required unless Freeze is empty
+	Record        PauseRecord   // records the freeze, which is also called the pause; required unless Freeze is empty
 	// Confirm, if set, replaces the check that no instance has run during the snapshots. It is meant for a single volume whose instance keeps
 	// running, and returns an error if the snapshot must be discarded.
 	Confirm func(context.Context) error
@@ -112,8 +112,10 @@ type PauseRecord interface {
 // point returns the restore point that has a snapshot of each of the moment's volumes.
 func (m Moment) point() Point {
 	p := Point{Name: momentPrefix + m.Purpose, snapshotsAreKnown: true}
+	// A moment tells its volumes apart by name and location. Volume.sameAs compares the location only for unmanaged volumes, so all are marked
+	// IsUnmanaged here, although they are managed.
 	for _, have := range m.Volumes {
-		v := Volume{Name: have.Name, Pool: have.Pool, Node: have.Node, IsUnmanaged: true} // marked as unmanaged, so that sameAs compares the location too
+		v := Volume{Name: have.Name, Pool: have.Pool, Node: have.Node, IsUnmanaged: true}
 		p.Volumes, p.snapshots = append(p.Volumes, v), append(p.snapshots, snapshot{Volume: v, storedOn: v.Name, snapshotName: p.Name})
 	}
 	return p
@@ -131,7 +133,7 @@ func (s *Store) CloneMoment(ctx context.Context, m Moment, clone func(volume.Sto
 	}
 
 	pause, err := s.takeMoment(ctx, m)
-	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout) // the server can't cancel a copy
+	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout) // the server can't cancel a copy, so wait for it even after a cancellation
 	defer stop()
 	if err == nil {
 		// p.Volumes and m.Volumes have the same order.

@@ -13,6 +13,9 @@ import (
 // This file deletes surplus restore points, which are those beyond the retention limits, such as rollout.keep_snapshots. Pruning has two steps, so
 // that an apply deletes no existing restore point that its plan didn't announce: PlanPruning predicts the deletions before anything changes, and
 // Prune performs them afterwards.
+//
+// A restore point's Reason names the event before which it was taken: an update to another image (Update) or with the same images (SameImage), a
+// return to another restore point (Return), or the rollback of a failed version (Failed). Each reason has its own retention rule.
 
 // keptFailures is the number of restore points with the reason Failed that pruning keeps. The apply's own rollback may add one more.
 const keptFailures = 3
@@ -32,7 +35,7 @@ func (s *Store) PlanPruning(ctx context.Context, changes []PlannedApp) (Pruning,
 	if err != nil {
 		return result, err
 	}
-	all = slices.DeleteFunc(all, func(p Point) bool { return p.isLeftover })
+	all = slices.DeleteFunc(all, func(p Point) bool { return p.isLeftover }) // those of unfinished or rolled-back updates
 
 	// Apply the retention rules as if the apply had already taken its restore points. These come first in the list, as the newest.
 	after := map[string]App{}
@@ -90,8 +93,8 @@ func (p Pruning) Warnings() []inventory.Problem {
 		"a successful update deletes %s. Export what you need first%s", strings.Join(names, "; "), advice).As(app.RoutineNotice)} // part of an ordinary update
 }
 
-// reusesName reports whether the update of a single replica will take a restore point with the given name, and so has to delete an existing one. A
-// destroyed App of the same name may have left such a restore point.
+// reusesName reports whether the update of a single replica will take a restore point with the given name, and so has to delete an existing one.
+// Such names contain the generation of the replaced instance, so a destroyed App of the same name may have left a restore point with that very name.
 func (c PlannedApp) reusesName(name string) bool {
 	return !c.Plan.Joint && c.Plan.Strategy == plan.Recreate && slices.ContainsFunc(c.Plan.Tasks, func(t plan.Task) bool {
 		return t.Action == plan.Replace && t.Current.Tags.Generation == c.Observed.NewestGeneration() &&
@@ -117,19 +120,20 @@ func expectedPoint(changes []PlannedApp, volumes []Volume) []Point {
 	for _, c := range changes {
 		i, expected := newestInstance(c.Observed), c.expectedApp()
 		stopsOldFirst := c.Plan.Has(plan.Replace) && !c.Want.StartsFirst()
-		takesPoint = takesPoint || stopsOldFirst || c.Plan.Joint
+		takesPoint = takesPoint || stopsOldFirst || c.Plan.Joint // Joint: all instances stop at once, for one common restore point
 		if i != nil && c.Plan.Has(plan.Replace) && expectsOtherBuild(expected, i) {
 			p.Reason = Update
 		}
 	}
-	if !takesPoint || changes[0].Want.LeavesData() { // RetainsData: no new instance can write to the data
+	if !takesPoint || changes[0].Want.LeavesData() { // LeavesData: no new instance can write to the data
 		return nil
 	}
 	p.Volumes = appendUnique(nil, volumes)
 	return []Point{p.withFakeSnapshots()}
 }
 
-// expectsOtherBuild predicts the result of Next.DiffersFrom in the apply. The fingerprint of an image is unknown until it is downloaded.
+// expectsOtherBuild predicts whether the App gets another build of its image than instance i runs. The apply compares fingerprints (Next.DiffersFrom).
+// The fingerprint is unknown until the image is downloaded, so without one, the digests decide, and an unknown digest counts as another build.
 func expectsOtherBuild(expected App, i *inventory.Instance) bool {
 	if expected.Fingerprint == "" {
 		return expected.Digest == "" || expected.Digest != i.Tags.Digest
@@ -205,7 +209,7 @@ func (s *Store) Prune(ctx context.Context, p Pruning, succeeded bool) (map[strin
 	images := map[string]bool{}
 	for n, snapshots := range surplusSnapshots(all, changes[0].Want.Rollout.KeepSnapshots, running) {
 		if len(snapshots) == 0 || !p.mayDelete(all[n], succeeded) {
-			// The restore point stays, so an expiry date from an earlier release must not delete it either.
+			// The restore point stays, so remove any expiry date that an earlier release has set on its snapshots, or Incus would delete them.
 			if err := s.removeExpiry(ctx, all[n]); err != nil {
 				return images, err
 			}

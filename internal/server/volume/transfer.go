@@ -32,7 +32,8 @@ func (s *Store) TransferTo(ctx context.Context, stack, node string, volumes []St
 	set := store.Of(Replica{Node: node})
 	for _, v := range volumes {
 		to := inventory.Location{Pool: v.Pool, Node: node}
-		// On btrfs, the copy is replaced with a clone. That clone is named like a partial volume, so that it is cleaned up after an interruption.
+		// On btrfs, the finished copy is replaced with a local clone of itself, because a volume with received snapshots could not be moved again.
+		// The clone's temporary name is that of a volume that is still being filled (Partial), so that it is cleaned up after an interruption.
 		// inPlace makes the copy use its final name from the start.
 		clone := Partial{Owner: stack, FinalName: v.Name}.Name()
 		set.copies = append(set.copies, &dataCopy{Volume: Volume{Name: v.Name, Pool: v.Pool}, from: v.Location, to: to, inPlace: true, clone: clone})
@@ -44,7 +45,7 @@ func (s *Store) TransferTo(ctx context.Context, stack, node string, volumes []St
 func (t *Transfer) CopyAhead(ctx context.Context) error { return t.set.CopyAhead(ctx) }
 
 // Complete copies the changes since CopyAhead, including the snapshots of the new restore point. All instances must be stopped. It tags the copies
-// with the ID rollout, so that they become the stack's data as soon as that rollout is committed.
+// with rollout, the ID of the running rollout, so that they become the stack's data as soon as that rollout is committed.
 func (t *Transfer) Complete(ctx context.Context, rollout string) error {
 	detached, err := t.detach(ctx)
 	if err != nil {
@@ -117,7 +118,7 @@ func (s *Set) deleteIncompleteCopy(ctx context.Context, c *dataCopy) error {
 		return nil
 	case err != nil:
 		return err
-	case have.Config[app.KeyMove] != moveIncomplete:
+	case have.Config[app.KeyMove] != moveIncomplete: // until Complete, both a first copy and a placeholder have that tag
 		return fmt.Errorf("%w: a volume with this name already exists there", inventory.ErrExists)
 	default:
 		return s.store.deleteCopy(ctx, c.to, have)

@@ -18,6 +18,9 @@ import (
 
 // This file converts a service's volumes and tmpfs mounts. Named and anonymous volumes become Incus volumes of the stack, each identified by a short
 // "volume key". Server paths are handled in hostpath.go, relative paths in folder.go, and network shares in nas.go.
+//
+// "Key" has two more meanings here. A Compose key is a place in the Compose file, such as "volumes.0". c.Keys holds digests of the service's settings,
+// which a plan compares to detect changes.
 
 // mount is an entry of a service's volumes.
 type mount struct {
@@ -110,7 +113,7 @@ func (c *converter) readMounts() {
 
 	c.readTmpfs()
 	c.readFiles()
-	stageFiles(&c.App)
+	stageFiles(&c.App) // files that a mount would hide are put in place at startup instead
 	c.checkBelowShares()
 	c.noteDatabase()
 	c.keepRunVisible()
@@ -182,7 +185,7 @@ func (c *converter) addVolume(m mount, key, origin string, v renderer.CommonVolu
 	v.Key = key
 	v.Empty = v.Empty || m.subpath() != "" // Empty: a new volume doesn't start with the files that the image has at the target
 	mode := ""
-	if strings.HasPrefix(origin, folderPrefix) {
+	if strings.HasPrefix(origin, folderPrefix) { // the volume replaces a relative folder, such as ./data
 		mode = "0777" // writable for any user, because a relative folder doesn't take its owner from the image
 	}
 	c.App.Volumes = append(c.App.Volumes, renderer.Volume{
@@ -244,15 +247,18 @@ func (c *converter) addTmpfs(key string, t renderer.Tmpfs) {
 	c.App.Tmpfs = append(slices.DeleteFunc(c.App.Tmpfs, func(other renderer.Tmpfs) bool { return other.Path == t.Path }), t)
 }
 
-// makeTmpfsReadOnly tells the launcher to make a tmpfs read-only, which Incus 7.0 can't do itself.
+// makeTmpfsReadOnly tells the launcher, the provider's entry point in the container, to make a tmpfs read-only, which Incus 7.0 can't do itself.
+//
+// Early releases ignored this setting. Their stacks go on ignoring it until an update replaces a service anyway, so that upgrading the provider
+// replaces no instance. SwarmLevel is the compatibility level that introduced the setting, together with the unrelated keys of Docker Swarm.
 func (c *converter) makeTmpfsReadOnly(t renderer.Tmpfs) {
 	if c.honours(SwarmLevel, c.config.Name, "the read-only tmpfs") {
 		c.App.Container.Options.ReadOnlyTmpfs = append(c.App.Container.Options.ReadOnlyTmpfs, resolveVarRun(t.Path))
 	}
 }
 
-// canonicalPath returns a mount's target with /var/run changed to /run, which is the form used in hashes. It also records the path as written, so that
-// a new instance can resolve that path against the actual links in its image.
+// canonicalPath returns a mount's target with /var/run changed to /run, which is the form used in the hashes that detect changes. A few images don't
+// link /var/run to /run, so it also records the path as written, which a new instance resolves against the actual links in its image.
 func (c *converter) canonicalPath(written string) string {
 	canonical := resolveVarRun(written)
 	if canonical != written {
@@ -276,6 +282,6 @@ func resolveVarRun(target string) string {
 // mount.
 func (c *converter) keepRunVisible() {
 	if !isOnMount(c.App, "/run") && slices.ContainsFunc(mountPaths(c.App), func(at string) bool { return strings.HasPrefix(at, "/run/") }) {
-		c.App.Files = append(c.App.Files, renderer.File{Path: renderer.KeepsRun, Secret: true})
+		c.App.Files = append(c.App.Files, renderer.File{Path: renderer.KeepsRun, Secret: true}) // Secret keeps the empty file out of the hashes
 	}
 }

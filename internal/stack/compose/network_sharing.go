@@ -38,8 +38,8 @@ func (r *reader) resolveContainerNetworkModes() {
 	}
 }
 
-// networkOwner returns the service that owns the network namespace of the named service. That is the service itself, unless it joins another one. The
-// recursion ends because buildProject has rejected cycles.
+// networkOwner returns the lender of the named service, or the service itself if it joins no other. The recursion ends because buildProject has
+// rejected cycles.
 func (r *reader) networkOwner(name string) string {
 	if other, joins := strings.CutPrefix(r.project.Services[name].NetworkMode, types.ServicePrefix); joins {
 		return r.networkOwner(other)
@@ -63,8 +63,8 @@ func mayBeVPN(config types.ServiceConfig) bool {
 	return config.Privileged || slices.ContainsFunc(config.CapAdd, administers) || slices.ContainsFunc(config.Devices, isTun)
 }
 
-// sharingMode returns whether the services that join lender's network may start at once, or only when lender is healthy. During an apply, they wait
-// for its health check in either case.
+// sharingMode returns whether the services that join lender's network may start at once, or only when lender is healthy. The mode matters for
+// starts outside an apply, such as after a reboot. An apply waits for the lender's health check in either mode.
 func (r *reader) sharingMode(lender string) launcher.NetworkSharing {
 	awaits := func(other string) bool {
 		return r.project.Services[other].DependsOn[lender].Condition == types.ServiceConditionHealthy
@@ -78,8 +78,8 @@ func (r *reader) sharingMode(lender string) launcher.NetworkSharing {
 // sharingDevice is the name of the Incus proxy device through which a joining service learns that its lender is up again.
 const sharingDevice = "shared-network"
 
-// readNetworkSharing configures a service that lends its network namespace or joins that of another service. Their launchers communicate through two
-// proxy devices, which meet at an abstract Unix socket on the server.
+// readNetworkSharing configures a service that lends its network namespace or joins that of another service. Their launchers (the provider's entry
+// point in each container) communicate through two proxy devices, which meet at an abstract Unix socket on the server.
 func (c *converter) readNetworkSharing() {
 	name := c.config.Name
 	if len(c.networkPeers(name)) == 0 && c.networkOwner(name) == name {
@@ -101,7 +101,7 @@ func (c *converter) readNetworkSharing() {
 	if lender == name {
 		network.Lends = c.sharingMode(name)
 		c.App.Devices[sharingDevice] = map[string]string{"type": "proxy", "listen": serverSocket, "connect": "unix:" + launcher.LenderSocket}
-		c.Keys["shared network"] = digest(network.Lends)
+		c.Keys["shared network"] = digest(network.Lends) // a plan detects changes by comparing c.Keys
 		// Don't use the published port as the health check: it may belong to a joining service, which only starts after the lender.
 		c.firstTCPPort = 0
 		return

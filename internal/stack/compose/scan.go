@@ -21,16 +21,20 @@ import (
 // scanner checks each Compose file before compose-go reads it, because compose-go opens any path, expands YAML aliases without a limit, and reports
 // no line numbers. The scanner also records every scalar value as it was written, and the location of every key.
 type scanner struct {
-	*source
-	projectFolder   string // folder of the first Compose file, which is the base for relative paths
-	variables       map[string]string
-	markedVariables map[string]string // the same variables, but ${PWD} is pwdMark, a fake absolute path that compose-go leaves alone
-	unsetInEnv      []string          // variables that env files use, but that are not set
-	locations       map[string]string // "FILE:LINE" for each key path, such as "services.web.ports"
-	scalars         []scalar
-	scannedFiles    map[string]bool // absolute paths of the Compose files that were scanned
-	extendedFiles   []string        // files that are only referenced by extends
-	notes           app.Warnings
+	*source                         // reads the files, and enforces the allowed folders and the size limits
+	projectFolder string            // folder of the first Compose file, which is the base for relative paths
+	variables     map[string]string // the values for ${NAME} in the files
+
+	// markedVariables is the copy of variables that compose-go gets. ${PWD} should mean the project's folder, but compose-go would resolve "." in an
+	// included file against that file's own folder. So PWD is pwdMark here, a made-up absolute path that compose-go leaves alone and that is replaced later.
+	markedVariables map[string]string
+
+	unsetInEnv    []string          // variables that env files use, but that are not set
+	locations     map[string]string // "FILE:LINE" for each key path, such as "services.web.ports"
+	scalars       []scalar
+	scannedFiles  map[string]bool // absolute paths of the Compose files that were scanned
+	extendedFiles []string        // files that are only referenced by extends
+	notes         app.Warnings
 }
 
 // scalar is a scalar YAML value in a Compose file, before variables are substituted.

@@ -30,20 +30,21 @@ type linkCandidate struct {
 // use the bridge, so that nodes without a replica need a link too.
 func selectNeededLinks(candidates []*linkCandidate, servesAllNodes bool) []*linkCandidate {
 	settings := candidates[0].Bridge.Link
-	if settings == nil { // the bridge has no names for several replicas, and doesn't span nodes
+	if settings == nil { // no DNS name of the bridge stands for several replicas, and the bridge doesn't span nodes
 		return nil
 	}
-	if !candidates[0].Clustered {
+	if !candidates[0].Clustered { // a standalone server
 		return candidates
 	}
 
-	needed := slices.DeleteFunc(slices.Clone(candidates), func(s *linkCandidate) bool {
+	isNeeded := func(s *linkCandidate) bool {
 		_, inTunnel := settings.Nodes[s.Node.Name]
 		if len(settings.Nodes) == 0 { // there is no tunnel, so a link only serves the replicas on its own node
-			return !s.hasReplica
+			return s.hasReplica
 		}
-		return !inTunnel || (!servesAllNodes && !s.hasReplica && !s.mustBeKept)
-	})
+		return inTunnel && (servesAllNodes || s.hasReplica || s.mustBeKept)
+	}
+	needed := slices.DeleteFunc(slices.Clone(candidates), func(s *linkCandidate) bool { return !isNeeded(s) })
 
 	// A single link has no peer to tunnel to, so it is only useful for resolving names.
 	hasNames := len(candidates[0].Bridge.LinkedNames()) > 0
@@ -81,7 +82,7 @@ func hasClients(project inventory.Project, stack string) bool {
 	})
 }
 
-// Reach lets the App client reach the stack services that it uses from any node of a cluster, by creating the missing links of those stacks.
+// Reach creates the missing links of the stacks whose services an App uses, so that this App (client) can reach them from any node of a cluster.
 func Reach(ctx context.Context, e *rollout.Engine, client plan.Request) error {
 	server, err := e.Incus.GetServer(ctx)
 	if err != nil || !server.Environment.ServerClustered {

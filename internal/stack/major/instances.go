@@ -21,7 +21,7 @@ import (
 )
 
 // This file creates the two temporary instances of an upgrade: one of the old version for the dump, and one of the new version for the load. They have no
-// network, and run nothing but the upgrade's scripts.
+// network, and run nothing but the upgrade's scripts. The "old instance" is neither of the two, but the service's regular instance before the upgrade.
 
 // volumePath is where both instances mount the whole data volume.
 const volumePath = "/homelab-ops-volume"
@@ -49,7 +49,7 @@ func (c *conversion) prepare(ctx context.Context, e *rollout.Engine, wants []pla
 	if replica.Active == nil {
 		return false, errors.New("the instance of the old version is gone")
 	}
-	if replica.Active.Tags.Image != c.Old {
+	if replica.Active.Tags.Image != c.Old { // the service no longer runs the image that wrote the data
 		return false, nil
 	}
 
@@ -96,7 +96,8 @@ func (c *conversion) baseRequest(role string) incus.InstancesPost {
 	return post
 }
 
-// sourceToConvert translates the source of a disk device from a volume of the stack to the corresponding volume of c.volumeOwner.
+// sourceToConvert returns the volume to mount in place of source, a volume of the stack. That is source itself in a real upgrade, and its copy in a
+// rehearsal, which tries the update on copies of the volumes.
 func (c *conversion) sourceToConvert(source string) string {
 	return c.volumeOwner + strings.TrimPrefix(source, c.Volume.Owner)
 }
@@ -126,7 +127,7 @@ func (c *conversion) dumpInstanceRequest() incus.InstancesPost {
 		case device["type"] != "disk", device["path"] == "/", name == app.LogDevice: // keep what baseRequest has set
 		case device["pool"] != "" && strings.HasPrefix(device["source"], c.Volume.Owner+"-"): // a volume of the stack
 			post.Devices[name] = inventory.Patched(device, map[string]string{"source": c.sourceToConvert(device["source"])})
-		case device["pool"] != "", app.IsHostPath(device): // read-only, because the restore point doesn't cover these
+		case device["pool"] != "", app.IsHostPath(device): // other volumes and host paths: read-only, because a rollback could not undo writes to them
 			post.Devices[name] = inventory.Patched(device, map[string]string{"readonly": "true", "recursive": ""})
 		}
 	}
@@ -147,6 +148,7 @@ func (c *conversion) withInstance(ctx context.Context, post incus.InstancesPost,
 
 	ctx, stop := retry.Detached(ctx, retry.DeleteTimeout)
 	defer stop()
+	// The server may still be creating the instance, for example after a cancellation, so wait for that before deleting it.
 	discard := func() error { return c.instances.Discard(ctx, post.Name) }
 	return errors.Join(err, c.instances.Await(ctx, post.Name, creation), retry.WhileTemporary(ctx, c.instances.Clock, discard))
 }

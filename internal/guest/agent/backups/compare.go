@@ -55,7 +55,8 @@ func (c *comparison) add(file string, saved Entry) {
 	}
 
 	parent := c.innermost()
-	// Unless its folder is present, an entry inherits the folder's state and needs no download of its own.
+	// Unless its folder is present, an entry inherits the folder's state and gets no download of its own: the folder is either downloaded as a whole
+	// (absent, invalidName) or left as it is (typeMismatch).
 	found := parent.presence
 	if found == present {
 		found = c.examine(file, saved)
@@ -118,7 +119,7 @@ func (c *comparison) popFolder() {
 }
 
 // downloads returns the paths to download for the folder. If at least 90% of its data is missing, it returns the whole folder instead of the
-// individual paths, because restic matches every file against every pattern.
+// individual paths: each path becomes an include pattern, and restic matches every file against every pattern, so many paths slow it down.
 func (f *folderState) downloads() []string {
 	isMostlyMissing := f.missingBytes >= 9*f.presentBytes
 	if len(f.toDownload) > 1 && isMostlyMissing {

@@ -14,7 +14,8 @@ import (
 var (
 	// retryPattern matches the announcement of a retry, and captures the delay. The delays double, and restic itself gives up only after 15 minutes.
 	retryPattern = regexp.MustCompile(`returned error, retrying after ([0-9.a-zµ]+):`)
-	// ignoredErrorPattern matches the messages of restic 0.18.0 about a snapshot that it can't forget or read. restic still exits with status 0.
+	// ignoredErrorPattern matches the errors that restic 0.18.0 itself ignores: it can't forget or read a snapshot, but still exits with status 0.
+	// The agent treats them as failures.
 	ignoredErrorPattern = regexp.MustCompile(`(?i)^unable to remove |^ignoring "[0-9a-f]+"|^could not load snapshots`)
 	// damagePattern matches the restore errors that are caused by the stored data, rather than by the connection or the target.
 	damagePattern = regexp.MustCompile(`ciphertext verification failed|wrong data returned|decompress|too short|not found in repository|` +
@@ -128,8 +129,8 @@ func (m *messages) restoredAllPossible() bool {
 	return m.hasFinished && failures > 0 && len(m.damagedFiles()) == len(m.failedFiles)
 }
 
-// damagedFiles returns the files that a restore failed on. It returns nil if the restore ended early, or if any of the files failed for another
-// reason than damaged data.
+// damagedFiles returns the files that a restore failed on, if damaged data explains the whole failure. So it returns nil not only if no file has
+// failed, but also if the restore ended early, or if any file failed for another reason.
 func (m *messages) damagedFiles() (files []string) {
 	for file, isDamaged := range m.failedFiles {
 		if !isDamaged || !m.hasFinished {

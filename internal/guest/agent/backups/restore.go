@@ -25,8 +25,9 @@ type restoreJob struct {
 	omitted      []omission // metadata that could not be restored
 }
 
-// withRestoreJob calls do with the repository available and pruning locked out. Afterwards it prints the metadata that could not be restored, and
-// returns a backup.DamageError if any files were damaged. Restores into the same target run one at a time.
+// withRestoreJob calls do with the repository available. Afterwards it prints the metadata that could not be restored, and returns a
+// backup.DamageError if any files were damaged. It holds two of the agent's own file locks, which are not restic locks: one keeps the agent from
+// pruning meanwhile, and the other makes restores into the same target run one at a time.
 func (p *Process) withRestoreJob(ctx context.Context, id, owner, target string, output io.Writer, do func(*restoreJob) error) error {
 	r := &restoreJob{Process: p, id: id, owner: owner}
 	p.maxWait = longWait
@@ -156,7 +157,7 @@ func (p *Process) fillVolumes(ctx context.Context, id, owner, target string, fol
 			return err
 		}
 
-		// Once fill returns, the volumes count as complete, so their data must survive a power cut.
+		// Once fillVolumes returns, the volumes count as complete, so their data must survive a power cut.
 		for _, folder := range folders {
 			if err := p.Machine.Sync(path.Join(target, folder)); err != nil {
 				return err

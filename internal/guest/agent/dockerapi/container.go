@@ -37,7 +37,7 @@ type entry struct {
 
 	image, imageID, imageDigest, architecture string
 	created, started                          time.Time
-	// lastLockedAt is the last time at which the entry was carried over from the previous list because its owner was locked.
+	// lastLockedAt is the last time at which the agent kept this entry from its previous list of containers, because an apply held the owner's lock.
 	lastLockedAt time.Time
 
 	state          container.ContainerState
@@ -82,8 +82,8 @@ func isWorkload(raw incus.Instance) bool {
 	return raw.Config[app.KeyApp] != "" && !isOurs && !temporary.IsInstance(raw.Name)
 }
 
-// isHidden reports whether a stack's service must not be listed, because some of its labels may be missing. A proxy could otherwise create its route
-// without the labels that require a login.
+// isHidden reports whether a stack's service must not be listed, because some of its labels may be missing: it has no listing, or its listing omits
+// labels that contain secrets. A proxy could otherwise create the service's route without the labels that require a login.
 func isHidden(raw incus.Instance) bool {
 	l, isKnown := listing.Of(raw.Config)
 	return raw.Config[app.KeyService] != "" && (!isKnown || l.Hidden)
@@ -91,7 +91,7 @@ func isHidden(raw incus.Instance) bool {
 
 // newEntry returns the entry for an instance. The caller fills in the health and the address.
 func newEntry(project string, raw incus.Instance, tags app.Tags) entry {
-	listed, _ := listing.Of(raw.Config)
+	listed, _ := listing.Of(raw.Config) // empty for an App outside a stack
 	imageConfig := cmp.Or(app.UnpackImageConfig(raw.Config[app.KeyImageConfig]), &app.ImageConfig{})
 	e := entry{
 		id: containerID(project, tags.App, tags.Replica), instance: raw.Name, node: raw.Location,
@@ -175,7 +175,7 @@ func portsOf(raw incus.Instance, l listing.Listing, imageConfig *app.ImageConfig
 
 	all := network.PortMap{}
 	for _, text := range exposed {
-		ports, err := network.ParsePortRange(text)
+		ports, err := network.ParsePortRange(text) // an invalid range is skipped
 		for port := range ports.All() {
 			if err != nil || port.Num()-ports.Start() >= maxPortsPerRange {
 				break

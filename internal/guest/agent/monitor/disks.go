@@ -107,7 +107,7 @@ func (m *Monitor) measure(ctx context.Context, raw incus.Instance, pools []resto
 		return nil, err
 	}
 
-	node := backup.Agent{Instance: raw}.Node() // the instance's node, or "" on a standalone server
+	node := backup.Agent{Instance: raw}.Node() // works for any instance, not only for agents; "" on a standalone server
 	all := map[string]mountUsage{}
 	for mountPath, mounted := range mounts {
 		poolIndex := slices.IndexFunc(pools, func(g restore.PoolUsage) bool { return g.Pool == mounted.pool && g.Node == node })
@@ -163,7 +163,7 @@ func (m *Monitor) measureDue(ctx context.Context, p project, pools []restore.Poo
 			return
 		}
 		justStarted := now.Sub(raw.LastUsedAt) < minUptimeForMeasuring
-		if !raw.Running() || justStarted || m.isLocked(ctx, ownerOf(raw.Config)) {
+		if !raw.Running() || justStarted || m.isLocked(ctx, ownerOf(raw.Config)) { // isLocked: an apply or a backup may be changing the instance
 			continue
 		}
 
@@ -193,7 +193,7 @@ func (d *diskState) record(spaces map[string]mountUsage, now time.Time) {
 func (m *Monitor) checkDisks(ctx context.Context, p project, pools []restore.PoolUsage, result pollResult) {
 	m.measureDue(ctx, p, pools)
 
-	scopes := map[string][]string{}   // the alert scopes of each mount
+	scopes := map[string][]string{}   // the scopes of each mount's alert: the mount, its App's disks, its stack or App, and the nodes
 	mounts := map[string][]string{}   // the names of the mounts on each disk
 	latest := map[string]mountUsage{} // the newest measurement of each disk
 	for _, raw := range p.activeContainers() {

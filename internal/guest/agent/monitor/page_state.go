@@ -24,16 +24,17 @@ type pageState struct {
 	faults      []verdict.Finding     // the problems found by the latest probe
 	probe       *page.BackgroundProbe // the probe in progress, or nil
 
-	ownerStart time.Time // the latest start of any instance of the owner, as of the last probe
+	ownerStart time.Time // the latest start of any instance of the same stack or App, as of the last probe
 	nextProbe  time.Time // when to probe next; zero means now
 
-	// backends is used if the instance is a reverse proxy. It lists the instances of other owners that were running when the proxy's page last
-	// worked, and is nil until then.
+	// backends is used if the instance is a reverse proxy. It lists the instances of other stacks and Apps that were running when the proxy's
+	// page last worked, and is nil until then.
 	backends []incus.Instance
 }
 
-// newPageState creates the state from the pages that an apply has recorded. alertPort is the port of the instance's open alert, or 0. That alert
-// stays open even if the apply has recorded the broken page as the new baseline.
+// newPageState creates the state from the pages that an apply has recorded. alertPort is the port of the instance's open alert, or 0. If the apply
+// has recorded that port's page while it was still broken, the broken page would pass as normal. So the baseline gets a working page for the port
+// instead, which keeps the alert open.
 func newPageState(i *inventory.Instance, alertPort int) *pageState {
 	s := &pageState{recordedTag: i.Config[app.KeyPages]}
 	recorded := page.Parse(s.recordedTag)
