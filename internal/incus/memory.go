@@ -33,8 +33,10 @@ func ForgetACL(ctx context.Context, name string) {
 	cacheOf(ctx).invalidate(func(read string) bool { return read == apiPath("network-acls", name) })
 }
 
-// invalidateAfterWrite invalidates the responses that the write k may have changed. The cache that all plans share (see Client.Cached) is cleared
-// completely. A client from Client.Aside leaves the context's cache alone, because it only writes the profiles of locks, which an apply doesn't cache.
+// invalidateAfterWrite invalidates the responses that the write k may have changed, in two caches:
+//   - The connection has a cache of its own, which all plans share (see Client.Cached). It is cleared completely.
+//   - The context's cache loses only the affected responses. A client from Client.Aside skips this step, because it only writes the profiles that store
+//     locks, which an apply doesn't cache.
 func (c *Client) invalidateAfterWrite(ctx context.Context, k call) {
 	c.link.cache.memory.invalidate(everything)
 	if !c.aside {
@@ -56,7 +58,7 @@ func isRuntimeState(path string) bool {
 	kind, name, _ := strings.Cut(strings.TrimPrefix(path, "/1.0/"), "/")
 	switch kind {
 	case "networks", "network-acls", "projects", "storage-pools":
-		return strings.Contains(name, "/")
+		return strings.Contains(name, "/") // a path below the object, such as the volumes of a pool
 	case "profiles":
 		return name == ""
 	}

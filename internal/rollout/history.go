@@ -14,6 +14,8 @@ import (
 
 // This file records which builds (exact versions of an image) have last run on a workload's data. Data outlives both the instances and Terraform's
 // state, so the history is stored in a tag on the volumes; see plan.History. history_outside.go covers data that is not in managed volumes.
+//
+// A candidate is a new instance that has not yet been promoted to be its replica's active instance.
 
 // Workload is an App or a stack with its instances.
 type Workload struct {
@@ -40,11 +42,12 @@ func (w Workload) activeInstances() (all []*inventory.Instance) {
 	return all
 }
 
-// writableCandidates returns the candidates of the stack's services that have no active instance, because clients can already write to them. The
-// candidate of a standalone App doesn't count: it gets no clients, and its new volumes are deleted with it.
+// writableCandidates returns the candidates to which clients can already write: those of a stack's service that has no active instance. The candidate
+// of a standalone App doesn't count: it gets no clients, and its new volumes are deleted with it.
 func (w Workload) writableCandidates() (all []*inventory.Instance) {
 	for _, a := range w.Apps {
-		for _, key := range a.Keys() { // a.First returns an active instance, or nil
+		for _, key := range a.Keys() {
+			// a.First is nil if the App has no active instance.
 			if i := a.Replicas[key].Candidate; w.IsStack && a.First() == nil && i != nil && !i.Unreachable() {
 				all = append(all, i)
 			}
@@ -58,7 +61,8 @@ func (w Workload) instancesOnData() []*inventory.Instance {
 	return append(w.activeInstances(), w.writableCandidates()...)
 }
 
-// UpdateHistory returns h updated with the builds that run now. If the replicas of an App run different builds, the first replica wins.
+// UpdateHistory returns h updated with the builds that run now. If the replicas of an App run different builds, the first replica wins,
+// because it is recorded last. The builds of candidates are recorded separately, as only tried.
 func (w Workload) UpdateHistory(h plan.History) plan.History {
 	for _, i := range slices.Backward(w.activeInstances()) {
 		h = h.With(plan.BuildOf(i, w.ImageOf(i)))
@@ -125,7 +129,8 @@ func (e *Engine) RecordBuilds(ctx context.Context, w Workload, complete bool) er
 }
 
 // rejectedTag returns the value of app.KeyRejected for a replica's new instance: the digest of the build that the user has left by going back to a
-// restore point. Terraform's state records this too, but loses it if the server is lost.
+// restore point, or "" if there is none. follow_tag doesn't update to that build again. Terraform's state records the digest too, but the tag lets the provider
+// recover it after an import or a restore.
 func (r *run) rejectedTag(rep *replica) string {
 	last := r.want.LastRan[rep.Replica.Key] // the build that last ran on the replica's data
 	if old := rep.Current; old != nil {
@@ -135,7 +140,7 @@ func (r *run) rejectedTag(rep *replica) string {
 	switch {
 	case last.Is(r.image.Fingerprint, r.image.Digest):
 		return last.RejectedDigest // the build stays the same, so an earlier rejection still applies
-	case r.plan.RestorePoint != "" && r.want.FollowTag: // the App updates to its tag's newest build, which may be the one that the user is leaving
+	case r.plan.RestorePoint != "" && r.want.FollowTag: // otherwise follow_tag could return to the build that the user is leaving
 		return last.Digest
 	}
 	return ""

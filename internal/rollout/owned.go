@@ -18,6 +18,8 @@ import (
 
 // An upstream is an App that another App depends on, such as its database. An App owns the upstreams for which it sets restore = true: their data is
 // part of its restore points, so its applies must lock, stop and start them too. This file locks and starts owned upstreams.
+//
+// A run is the rollout of one App, and a group is the runs applied together. group.Upstreams lists the owned upstreams that stop for the restore point.
 
 // appsToLock returns the names of the Apps of a rollout, and of the upstreams whose data the rollout may restore.
 func appsToLock(wants []plan.Request) []string {
@@ -49,7 +51,8 @@ func (e *Engine) LockGroup(ctx context.Context, wants []plan.Request) (*Engine, 
 	return locked, WithLogPrefix(whileLocked, strings.Join(names, ", ")), release, adviseRetry(ctx, err)
 }
 
-// resumeUpstreams starts the stopped upstreams that an App owns. An interrupted apply may have stopped them.
+// resumeUpstreams runs before the rollout changes the App. It starts the owned upstreams that are stopped, as an earlier, interrupted apply may have left
+// them. It skips upstreams that are part of this rollout themselves.
 func resumeUpstreams(r *run, ctx context.Context) error {
 	if r.want.Prior.New || r.plan.Empty() {
 		return nil
@@ -66,7 +69,8 @@ func resumeUpstreams(r *run, ctx context.Context) error {
 	return nil
 }
 
-// unlessJoint wraps a stage so that it is skipped in a joint rollout, which stops all instances anyway.
+// unlessJoint wraps a stage so that it is skipped in a joint rollout: one that stops all old instances and then starts all new ones together. It wraps
+// resumeUpstreams, because such a rollout stops all instances anyway.
 func unlessJoint(do func(*run, context.Context) error) func(*run, context.Context) error {
 	return func(r *run, ctx context.Context) error {
 		if r.group.isJoint() {
@@ -76,9 +80,9 @@ func unlessJoint(do func(*run, context.Context) error) func(*run, context.Contex
 	}
 }
 
-// startOwnedUpstreams starts the upstreams that takeRestorePoint has stopped.
+// startOwnedUpstreams starts the upstreams that this apply has stopped in takeRestorePoint.
 func startOwnedUpstreams(r *run, ctx context.Context) error {
-	if len(r.group.Upstreams) > 0 { // once an upstream runs, its data may differ from the restore point
+	if len(r.group.Upstreams) > 0 { // once an upstream runs, its data may differ from the restore point, which a rollback must know
 		r.group.mayHaveRunOnData.Store(true)
 	}
 	return r.group.startUpstreams(ctx, r.group.Upstreams)
@@ -118,8 +122,8 @@ func (g *group) startUpstreams(ctx context.Context, upstreams []inventory.App) e
 	return nil
 }
 
-// RestoreOwned restores the data of the upstreams of an App that has no instances. p is a restore point that consists of spare volumes (separate
-// volumes that no instance mounts). The upstreams' current volumes are kept as spare volumes. The engine must hold the locks of the upstreams.
+// RestoreOwned restores the data of the upstreams of an App that has no instances. The data of the restore point p is on spares, which are separate
+// volumes that no instance mounts. The upstreams' current volumes become spares in turn. The engine must hold the locks of the upstreams.
 func (e *Engine) RestoreOwned(ctx context.Context, upstreams []string, p restore.Point) (app.Warnings, error) {
 	s := e.newScope(p.Owner)
 	s.volumes = e.newVolumes(inventory.App{}, s.warn)

@@ -21,7 +21,8 @@ import (
 // and compares the new version's responses with the old version's, the baseline. This file determines the baseline. pages_gate.go does the
 // comparison, and pages_record.go stores the responses for the next update.
 //
-// A Planned has an App's desired state (Want), its state on the server (Seen) and its plan.
+// A Planned has an App's desired state (Want), its state on the server (Seen) and its plan. A run is the rollout of one App, and a group is the
+// runs that are applied together, such as those of a stack's services.
 
 // pagesToProbe returns the pages to request from an instance of an App, filled in with the earlier responses in known. i is nil if there is no
 // instance.
@@ -40,7 +41,7 @@ func (e *Engine) pagesToProbe(a Planned, i *inventory.Instance, known page.Pages
 // use.
 func (e *Engine) pageSettingsOf(a Planned) page.Settings {
 	settings := a.Want.Page
-	if settings.Mode == page.Off || e.PageDial == nil {
+	if settings.Mode == page.Off || e.PageDial == nil { // without PageDial, the engine can't connect to instances
 		return page.Settings{Mode: page.Off}
 	}
 
@@ -117,7 +118,7 @@ func (e *Engine) BaselinePages(ctx context.Context, apps ...Planned) map[string]
 // the plan.
 func (e *Engine) baselineForPlan(ctx context.Context, a Planned, i *inventory.Instance, partlyDown bool) page.Pages {
 	timeout := retry.PagesTimeout
-	hasResponded := func(p page.Page) bool { return p.Protocol != "" }
+	hasResponded := func(p page.Page) bool { return p.Protocol != "" } // the protocol is detected by the first response
 	if slices.ContainsFunc(recordedPages(i), hasResponded) {
 		timeout = retry.KnownPagesTimeout
 	}
@@ -127,7 +128,7 @@ func (e *Engine) baselineForPlan(ctx context.Context, a Planned, i *inventory.In
 }
 
 // probeOldInstance returns the current responses and open ports of an instance of the old version. If part of its group is down, as after an
-// interrupted update, it prefers the recorded responses.
+// interrupted update, a page may fail for that reason alone. It then returns the recorded responses, unless they require nothing of a new version.
 func (e *Engine) probeOldInstance(ctx context.Context, a Planned, i *inventory.Instance, recorded page.Pages,
 	partlyDown bool, timeout time.Duration,
 ) page.Pages {
@@ -147,13 +148,15 @@ func isPartlyDown(apps []Planned) bool {
 	}
 	return slices.ContainsFunc(apps, func(a Planned) bool {
 		stoppedByApply := a.Seen.WasInterrupted() || a.Seen.Halted()
-		return stoppedByApply && !a.Want.Ended && slices.ContainsFunc(a.Plan.Tasks, isDown)
+		isFinishedJob := a.Want.Ended // its program was allowed to exit, so its instances stay stopped
+		return stoppedByApply && !isFinishedJob && slices.ContainsFunc(a.Plan.Tasks, isDown)
 	})
 }
 
 func (r *run) asPlanned() Planned { return Planned{Want: r.want, Seen: r.seen, Plan: r.plan} }
 
-// takeBaselines sets the baseline of each replica in the group, while the old version still runs. It runs once for the whole group.
+// takeBaselines sets the baseline of each replica in the group, while the old version still runs. It runs once for the whole group, whose
+// first run is lead.
 func takeBaselines(lead *run, ctx context.Context) error {
 	g := lead.group
 	if len(g.newInstances()) == 0 {
@@ -190,7 +193,7 @@ func (r *run) baselineOf(ctx context.Context, rep *replica, partlyDown bool) pag
 		return r.inheritedBaseline(rep)
 	}
 
-	pages := r.pagesToProbe(r.asPlanned(), old, recordedPages(old)).WithRetry()
+	pages := r.pagesToProbe(r.asPlanned(), old, recordedPages(old)).WithRetry() // also request the pages that denied access last time
 	baseline := r.probeOldInstance(ctx, r.asPlanned(), old, pages, partlyDown, retry.ReadBackTimeout)
 	for _, p := range baseline.Broken() {
 		if recordedPages(old).OnPort(p.Port).Works() {

@@ -17,6 +17,10 @@ import (
 
 // This file turns the verdicts of package dataloss about changed mounts (see check_mounts.go) into warnings and errors. Most of the code builds the
 // instructions that tell the user how to keep the data.
+//
+// A remount is a path in a container (mountPath) whose storage changes. Its locations from and to are each a path (folder) in a volume, on a network share
+// or on the server, and storageName is the Incus name of that volume. volume.Common is set for a volume that the stack manages, and has its owner and key.
+// Shared storage is storage that all nodes can reach, in which each volume is a folder.
 
 // recordVerdict records the warning for a verdict, if there is one. For dataloss.CheckInApply, it also records the folder in which the apply must find files.
 func (c mountChecker) recordVerdict(verdict dataloss.Verdict, m remount) {
@@ -75,6 +79,7 @@ func (f facts) outdatedError(m remount) error {
 			fmt.Sprintf("run `incus storage volume rename %s %s old-%[2]s`, and fill the new volume with import_from", stored.Pool, stored.Name))
 	}
 
+	// The stack returns to a folder in shared storage that it has left earlier. The tag keyLeftShared on the local volume records that.
 	local := f.deployed.volumes[m.from.storageName()]
 	return m.refusal(fmt.Sprintf("would get the earlier data of %s, but has the data of %s now", m.to.sharedPath(), m.from),
 		fmt.Sprintf("move that folder away, run `incus storage volume unset --project %s %s %s %s`, and %s",
@@ -99,11 +104,11 @@ func (m remount) refusal(problem, steps string) error {
 		inventory.ErrRefused, m.mountPath, problem, steps, m.service)
 }
 
-// emptiedError returns the error for a mount that would be empty although its current volume contains files. data is one of those files.
-func emptiedError(m remount, data, steps string) error {
+// emptiedError returns the error for a mount that would be empty although its current volume contains files. oldFile is one of those files.
+func emptiedError(m remount, oldFile, steps string) error {
 	return fmt.Errorf("%w: %s would be empty, but has data now, such as %s in %s. To keep using the data, %s. "+
 		"To start without it, set overrides = { %q = { start_empty = [%[2]q] } }; the old volume is kept",
-		inventory.ErrRefused, m.mountPath, data, m.from, steps, m.service)
+		inventory.ErrRefused, m.mountPath, oldFile, m.from, steps, m.service)
 }
 
 // stepsToKeep returns the instructions for getting the data of the old volume into the new mount.
@@ -168,7 +173,7 @@ func (f facts) importSteps(m remount) string {
 		return "copy the file from the running service to its new place beside the Compose file, with `homelabops cp`"
 	case !m.from.isServerFolder():
 		return "stop the service, pack that data into a tar file, and set import_from in `volumes` to that file"
-	case !hasSuffix, source == "", exists && !f.deployed.isUnfinishedImport(stored): // no such folder exists, or the volume already has data
+	case !hasSuffix, source == "", exists && !f.deployed.isUnfinishedImport(stored): // no source fits the subpath, or the volume already has data
 		return fmt.Sprintf("mount a new volume at %s, and set its import_from in `volumes` to %q", m.mountPath, m.from.folder)
 	}
 	return fmt.Sprintf("set volumes = { %q = { import_from = %q } }. The apply then stops the stack, and copies the folder",

@@ -16,7 +16,8 @@ func (b appBuilder) canLeave(node string) bool {
 	index := slices.IndexFunc(b.cluster.Copies, func(found StrandedCopy) bool { return found.Node == node })
 	if index >= 0 {
 		found := b.cluster.Copies[index]
-		// found holds the stack's instances on the unavailable node. They were abandoned earlier, the node is only evacuated, or abandoning them is safe.
+		// The node is offline or evacuated, and found lists the stack's instances on it. The stack can leave if an earlier apply has already given them up
+		// (abandoned them), if the node is only evacuated, or if giving them up now is safe.
 		return found.WasAbandoned || !b.cluster.IsOffline(node) || b.whyCannotAbandon(found) == ""
 	}
 
@@ -30,9 +31,10 @@ func (p *planner) findLostNodes() (nodes []string) {
 	if p.cluster == nil || p.priorState == nil {
 		return nil
 	}
+	// Place the replicas on trial, to see which of them drain_nodes would move.
 	drained, _ := p.withPlacement(p.currentImage) // the caller reports the error
 
-	for _, nodeCopy := range p.cluster.Copies {
+	for _, nodeCopy := range p.cluster.Copies { // one for each offline or evacuated node on which the stack has instances
 		leaves := slices.Contains(p.DrainNodes, nodeCopy.Node) && drained.takesReplicaOff(nodeCopy.Node)
 		if p.cluster.IsOffline(nodeCopy.Node) && p.canLeave(nodeCopy.Node) && (nodeCopy.WasAbandoned || p.priorState.Edited || leaves) {
 			nodes = append(nodes, nodeCopy.Node)
@@ -106,6 +108,7 @@ func (c Change) onlyChangesNodes(s ServiceChange) bool {
 		return false
 	}
 
+	// KeyDigests has a digest of each key of the service in the Compose files, as last applied.
 	hasSameConfig := s.keepsImage() && maps.Equal(s.existing.KeyDigests, shortDigests(s.compose.Keys)) && s.existing.Bridge == c.bridges[s.Want.App.Name]
 	hasOtherReason := slices.ContainsFunc(s.Plan.Tasks, func(t plan.Task) bool { return t.Action == plan.Replace && !t.OnlyMoves })
 	isFreeToMove := !s.hasData() || s.hasPortableData()
@@ -123,10 +126,11 @@ func (p *planner) markMovesWithoutDowntime() {
 	}
 
 	for n, s := range p.Services {
-		if !p.onlyChangesNodes(s) || s.whyCannotRoll() != "" {
+		if !p.onlyChangesNodes(s) || s.whyCannotRoll() != "" { // a move needs a rolling update
 			continue
 		}
 		onlyLoses := !s.Plan.Has(plan.Create, plan.Replace)
+		// A replacement needs a second address, so that the new instance can start while the old one still runs.
 		p.Services[n].movesWithoutDowntime = onlyLoses || (s.Plan.Has(plan.Replace) && p.hasSpareAddresses(*s.compose))
 	}
 }

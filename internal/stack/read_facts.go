@@ -76,12 +76,14 @@ func (d deployed) isMounted(name string) bool {
 	return slices.ContainsFunc(d.services.Sorted(), func(s *Service) bool { return slices.Contains(s.Volumes, name) })
 }
 
-// isUnfinishedImport reports whether the volume only contains what an import copied during an update that then failed.
+// isUnfinishedImport reports whether the volume only contains what import_from copied during an update that then failed. An update that succeeds removes
+// the tag app.KeyImporting.
 func (d deployed) isUnfinishedImport(stored volume.Stored) bool {
 	return stored.Config[app.KeyImporting] != "" && !d.isMounted(stored.Name)
 }
 
-// hasAdoptedFolder reports whether the volume has replaced a server folder. The name is checked too, because a copy of such a volume has the same tags.
+// hasAdoptedFolder reports whether the volume has replaced a folder on the server (adopt_folders). The tag app.KeyAdopted holds that folder's path, and the
+// volume is named after it. The name is checked because a copy of such a volume has the same tags.
 func (d deployed) hasAdoptedFolder(stored volume.Stored) bool {
 	isOriginal := stored.Name == stored.Config[app.KeyStack]+"-"+compose.VolumeKey(stored.Config[app.KeyAdopted])
 	return isOriginal && !d.isUnfinishedImport(stored)
@@ -90,7 +92,7 @@ func (d deployed) hasAdoptedFolder(stored volume.Stored) bool {
 // writableServerFolders returns the server folders that the existing services can write to.
 func (d deployed) writableServerFolders() (all []string) {
 	for _, s := range d.services.Sorted() {
-		if s.record == nil {
+		if s.record == nil { // the configuration with which the service was deployed is unknown
 			continue
 		}
 		for _, mount := range mountsOf(s.record.Config.load().App) {
@@ -122,7 +124,8 @@ func (d deployed) copiedDigests(name string) (copied map[string]string) {
 	return copied
 }
 
-// readCopiedAt returns the result that copiedDigests had for each volume at the given restore point. It reads the tags of the volume snapshots.
+// readCopiedAt returns the value for d.copiedAtRestorePoint: the digests of the copied files in each volume at the given restore point. It reads them from
+// the tags of the volume snapshots that are named after that point.
 func (d deployed) readCopiedAt(ctx context.Context, server rollout.Incus, point string) (map[string]map[string]string, error) {
 	all := map[string]map[string]string{}
 	for name, stored := range d.volumes {

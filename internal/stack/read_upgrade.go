@@ -48,8 +48,9 @@ func (b appBuilder) allowsUpgrade(service string, next version.Database) bool {
 
 // planUpgrade returns the major upgrade that the change performs for the service, or nil if there is none. a is the service's App with the new image.
 func (r reader) planUpgrade(ctx context.Context, s ServiceChange, a renderer.App, image compose.Image) (*upgrade, error) {
-	wanted, now := r.change.Overrides[s.Name].UpgradeTo, r.deployed.services[a.Name]
-	if wanted != "" && image.Digest != "" && !image.IsPostgreSQL() {
+	wanted, now := r.change.Overrides[s.Name].UpgradeTo, r.deployed.services[a.Name] // now is the service as it is deployed
+	isImageKnown := image.Digest != ""
+	if wanted != "" && isImageKnown && !image.IsPostgreSQL() {
 		return nil, errors.New("it has upgrade_to, but its image is not one of PostgreSQL with the variables PGDATA and PG_MAJOR. Remove that argument")
 	}
 	hasInstance := now != nil && now.record != nil && now.Observed.First() != nil
@@ -59,7 +60,8 @@ func (r reader) planUpgrade(ctx context.Context, s ServiceChange, a renderer.App
 
 	from, _ := strconv.Atoi(now.ImageInfo.Version)
 	to, _ := strconv.Atoi(image.Version)
-	// There is nothing to upgrade if the data is not older. from is 0 if its version is unknown. checkVersion refuses a downgrade.
+	// There is nothing to upgrade unless the data is older than the new image; checkVersion refuses a downgrade. If the data's version is unknown, from
+	// is 0, and checkUpgrade rejects it below.
 	if !now.ImageInfo.IsPostgreSQL() || (from >= to && from > 0) {
 		return nil, nil
 	}
@@ -67,6 +69,7 @@ func (r reader) planUpgrade(ctx context.Context, s ServiceChange, a renderer.App
 	old := now.Observed.First()
 	oldApp := now.record.Config.load().App
 	oldFolder := cmp.Or(old.Config["environment.PGDATA"], now.ImageInfo.PGData)
+	// before and after are the volumes or server folders that hold the old and the new data directory.
 	before, _ := locationOf(oldApp, oldFolder)
 	after, _ := locationOf(a, dataFolder(a, image))
 	if err := cmp.Or(r.checkUpgrade(s, from, before, after, dataFolder(a, image)), checkInnerMounts(oldApp, oldFolder)); err != nil {
@@ -76,6 +79,7 @@ func (r reader) planUpgrade(ctx context.Context, s ServiceChange, a renderer.App
 	u := upgrade{service: s.Name, Upgrade: major.Upgrade{
 		App: a.Name, From: now.ImageInfo.Version, To: image.Version, Volume: *after.volume.Common, Folder: after.folder, Old: old.Tags.Image,
 	}}
+	// The size is only for an estimate of the duration, so an error is ignored.
 	u.size, _ = r.fileClient.SizeOfFiles(ctx, r.deployed.fileTreeOf(before), path.Join(before.folder, "base")) // PostgreSQL keeps its tables in "base"
 	return &u, nil
 }
@@ -101,7 +105,7 @@ func (r reader) checkUpgrade(s ServiceChange, from int, before, after location, 
 			compose.AdoptLine(append(slices.Clone(r.change.Input.AdoptFolders), before.folder)))
 	case !before.inStackVolume():
 		return errors.New("no rollback could restore its data, which is in no volume of the stack. First move it into one, with the old image")
-	case after.storageName() == before.storageName():
+	case after.storageName() == before.storageName(): // the same volume
 		return nil
 	}
 

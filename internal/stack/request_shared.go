@@ -15,6 +15,9 @@ import (
 
 // This file finds the volumes that move into shared storage, out of it, or to another folder in it. It identifies volumes by their keys, because the
 // same change may also alter the services that mount them.
+//
+// Shared storage is storage that all nodes can reach, in which each volume is a folder named after its key. A local volume is an Incus volume named
+// STACK-KEY. A remount is a path in a container whose storage changes, from one location to another.
 
 // sharedFoldersIn returns where each volume was last used, keyed by volume key. The value is a folder in shared storage, or "" for a local volume.
 // local holds the names of the stack's existing Incus volumes.
@@ -22,7 +25,7 @@ func sharedFoldersIn(stack string, local []string, history plan.History, now Ser
 	folders := map[string]string{}
 	recordUse := func(local, shared []string) {
 		for _, source := range local {
-			name, _, _ := strings.Cut(source, "/")
+			name, _, _ := strings.Cut(source, "/") // drop the subpath
 			folders[strings.TrimPrefix(name, stack+"-")] = ""
 		}
 		for _, folder := range shared {
@@ -30,8 +33,13 @@ func sharedFoldersIn(stack string, local []string, history plan.History, now Ser
 		}
 	}
 
-	// Later calls override earlier ones, so the most recent information comes last.
 	// The history is stored with the data, and has an entry (Build) with the last mounts of each service, including removed services.
+	// Later calls override earlier ones, so the sources go from the weakest evidence to the strongest:
+	//  1. all folders in shared storage that the history lists
+	//  2. the local volumes that exist
+	//  3. the folders that any service last mounted, even a removed one
+	//  4. the last mounts of the services that were not removed
+	//  5. the mounts of the services that exist now
 	recordUse(nil, history.SharedPaths())
 	recordUse(local, nil)
 	for _, b := range history.Builds {
@@ -109,8 +117,8 @@ func (f facts) withStorageChanges(all []remount, wants []plan.Request) []remount
 	return all
 }
 
-// withSharedMountsOf extends the App with the volumes in shared storage that the history entry last mounted. It leaves out those that any service still
-// mounts after the change.
+// withSharedMountsOf returns the App with the volumes in shared storage that the history entry last mounted, in place of its devices. It leaves out a
+// volume that any service still mounts after the change, or that was used in another place since. After a restore from a backup, it leaves out all.
 func (f facts) withSharedMountsOf(last plan.Build, a renderer.App, wants []plan.Request) renderer.App {
 	a.Devices = map[string]map[string]string{}
 	a.HostPaths = map[string]renderer.HostPath{}

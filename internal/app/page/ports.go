@@ -8,6 +8,8 @@ import (
 )
 
 // This file chooses the ports on which the page check requests a page, and the ports that a new version must keep open.
+//
+// A Page is both the request for one port and the result of its last probe.
 
 // Mode turns the page check of a workload on or off.
 type Mode int
@@ -57,7 +59,7 @@ func (all Pages) Requiring(named, open sockets.Ports) Pages {
 	all = slices.Clone(all)
 	for _, port := range slices.Concat(named.TCP, named.UDP) {
 		if isListed := all.OnPort(port).Port != 0; !isListed {
-			all = append(all, Page{Port: port, Protocol: NotHTTP}) // Other keeps the port from being probed
+			all = append(all, Page{Port: port, Protocol: NotHTTP}) // NotHTTP keeps the port from being probed
 		}
 	}
 
@@ -100,11 +102,12 @@ func (s Settings) pageOn(port int, previous Page) Page {
 		return p
 	}
 
+	// The path is the same, so the earlier response still applies.
 	p.Status = previous.Status
 	p.Target = previous.Target
 	p.Size = previous.Size
 	p.HasErrorTitle = previous.HasErrorTitle
-	if previous.Host == p.Host { // the host name that the service redirects to was learned with this Host header
+	if previous.Host == p.Host { // Alias, the host name that the service redirects to, is only valid for the same Host header
 		p.Alias = previous.Alias
 	}
 	return p

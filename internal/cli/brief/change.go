@@ -46,7 +46,7 @@ func describe(planned terraform.ResourceChange) Resource {
 func (c change) action() Action {
 	has := func(action string) bool { return slices.Contains(c.Change.Actions, action) }
 	switch {
-	case has("create") && len(c.Change.Actions) > 1:
+	case has("create") && len(c.Change.Actions) > 1: // Terraform lists a replacement as a creation plus a second action
 		return Replace
 	case has("delete"):
 		return Destroy
@@ -199,7 +199,7 @@ func (c change) portChanges() (parts []string) {
 	}
 
 	before, after := c.before.Texts(attribute), c.after.Texts(attribute)
-	// add describes the ports that are not among others.
+	// add appends a phrase for the set difference ports minus others. If the attribute is sensitive, the phrase doesn't name the ports.
 	add := func(verb string, ports, others []string) {
 		ports = slices.DeleteFunc(slices.Clone(ports), func(port string) bool { return slices.Contains(others, port) })
 		if len(ports) > 0 && c.isSensitive(attribute) {

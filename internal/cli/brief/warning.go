@@ -12,8 +12,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// This file attaches the provider's warnings to the resources of the short form. Terraform passes a warning on as plain text, so its kind (data loss,
-// downtime, held update and so on) is recognized by its title.
+// This file attaches the provider's warnings to the resources in the short form of a plan. Terraform passes a warning on as plain text, so its kind (data
+// loss, downtime, held update and so on) is recognized by its title.
 
 // These patterns match the resource name that the provider adds to the title and text of a warning. The provider adds it because Terraform
 // merges warnings that have the same title.
@@ -59,7 +59,7 @@ func (r *Resource) addWarning(m Message) {
 	r.isRisky = r.isRisky || m.Title == app.UnprotectedTitle || m.Title == app.ExposedTitle
 
 	switch {
-	case m.IsDowntime() && r.Action == Replace: // obsolete: it describes the update that was planned before Terraform chose to replace
+	case m.IsDowntime() && r.Action == Replace: // drop it: it describes an update, but Terraform has since chosen to replace the resource
 	case m.IsDowntime(): // the title ends with the duration; the first paragraph describes the update, and the others are notes
 		_, r.Downtime, _ = strings.Cut(m.Title, app.WillBeDown)
 		r.Summary = withDowntime(r.Summary, r.Downtime, m.Text)
@@ -99,6 +99,7 @@ func withDowntime(summary, duration, warning string) string {
 	}
 	if strings.Contains(description, app.ForRestorePoint) {
 		duration += ", with a restore point"
+		// Shorten "recreate, with downtime" to the phrase that is replaced below.
 		summary = strings.Replace(summary, "recreate, "+plan.WithDowntime, plan.WithDowntime, 1)
 	}
 	if strings.Contains(summary, plan.WithDowntime) {

@@ -70,10 +70,12 @@ func (b Backup) repoPathOf(i *inventory.Instance, name string) (string, error) {
 	return path.Join(backup.SourceFolder, b.Owner, relative), nil
 }
 
-// relativePathOf returns the path of a location relative to the workload's folder in the backup, or false if the backup doesn't cover the location.
+// relativePathOf returns the path of a location relative to the workload's folder in the backup, or false if the backup doesn't cover the location. A
+// location is the storage behind a path in an instance, such as a path in a volume or on the server.
 func (b Backup) relativePathOf(i *inventory.Instance, at location) (string, bool) {
 	for _, v := range b.manifest.Volumes {
-		if v.Seed { // backed up from one member of a cluster on behalf of all, so it matches the volume that i has at the same mount
+		// A seed is the volume of one member of a database cluster, backed up on behalf of all members. So it stands for i's own data volume.
+		if v.Seed {
 			v.Name = i.VolumeAt(v.Config[app.KeyVolume])
 		}
 		if v.Name == at.volume {

@@ -94,7 +94,7 @@ func walk(side Side, top, name string, visit func(entry) error) error {
 
 // Copy copies a source to the path name, following the rules of `docker cp`. It returns the sockets, pipes and devices that it has skipped.
 func Copy(ctx context.Context, from Source, to Side, name string) (skipped []string, err error) {
-	var top string
+	var top string // the path that the root of the source is copied to
 
 	// An entry is accepted only if its parent was copied as a folder. This prevents a source from writing through a symbolic link.
 	isFolder := map[string]bool{}
@@ -138,7 +138,8 @@ func destination(from Source, top entry, to Side, name string) (string, error) {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return "", fmt.Errorf("could not read %s: %w", name, err)
 	case err == nil && info.IsDir():
-		// A source that ends in "." or ".." adds no element to the path, so its content goes directly into the folder.
+		// A source that ends in "." or ".." adds no element to the path, so its content goes directly into the folder. Joining the base name
+		// to "/" achieves that, because it reduces both to "/".
 		return path.Join(resolved, path.Join("/", path.Base(from.name))), nil
 	case strings.HasSuffix(name, "/") && !top.mode.IsDir():
 		return "", fmt.Errorf("there is no folder %s", name)

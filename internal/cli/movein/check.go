@@ -17,6 +17,8 @@ import (
 
 // This file validates a generated resource with the provider's own Compose loader, so that the errors and warnings of the first plan already appear
 // as comments in the generated configuration.
+//
+// There are three kinds of comments: refusef adds an error, todof something that the user has to check, and notef mere information.
 
 // validate loads the resource's Compose files as a plan would, and adds the errors and warnings as comments.
 func (r *resource) validate(ctx context.Context) {
@@ -27,7 +29,8 @@ func (r *resource) validate(ctx context.Context) {
 		r.refusef("Terraform would change the name %+q, which is not in Unicode's composed form. Rename it, and run this command again.", text)
 	}
 
-	for _, name := range slices.Sorted(maps.Keys(r.project.Exposed)) {
+	secretsInMountPaths := r.project.Exposed // keyed by variable name
+	for _, name := range slices.Sorted(maps.Keys(secretsInMountPaths)) {
 		r.refusef("the path of a mount has the variable %s, which seems to be a secret. If it is none, rename it, and run this command again.", name)
 	}
 
@@ -42,7 +45,7 @@ func (r *resource) validate(ctx context.Context) {
 	}
 
 	r.loaded = *loaded
-	r.shortenImports()
+	r.shortenImports() // writes import_from = "docker" wherever the provider would find the path by itself
 	for _, note := range loaded.Notes {
 		text := secrets.Message(note.String())
 		switch {
@@ -57,7 +60,7 @@ func (r *resource) validate(ctx context.Context) {
 
 // reportUnreadable explains that there is no resource if the project's files couldn't be parsed, and lists the mounts that are left behind.
 func (r *resource) reportUnreadable() {
-	if len(r.project.Services) > 0 {
+	if wasParsed := len(r.project.Services) > 0; wasParsed {
 		return
 	}
 
@@ -86,6 +89,7 @@ func (r *resource) load(ctx context.Context) (*compose.Project, error) {
 	}
 
 	// Load without the restriction on folders. If that fails too, shared env files are not the cause.
+	// r.input has the arguments of the generated resource, and r.project.input says how Docker has run the project.
 	unrestricted := r.input
 	unrestricted.Root = r.project.input.Root // the root of the file system
 	wanted, err := compose.Load(ctx, unrestricted)

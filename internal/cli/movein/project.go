@@ -26,8 +26,8 @@ type project struct {
 
 func (p *project) folder() string { return filepath.Dir(p.input.Files[0]) }
 
-// readProject reads a project, and completes in with the settings that the user's shell and the options of `docker compose` would have supplied. top
-// is the folder in which the search began.
+// readProject reads the project whose files are given by the parameter in. It adds the settings that the user's shell and the options of
+// `docker compose` would have supplied. top is the folder in which the search for projects began.
 func readProject(ctx context.Context, in compose.Input, top string, m machine) *project {
 	p := &project{input: in}
 	p.input.Name = cmp.Or(loader.NormalizeProjectName(filepath.Base(p.folder())), "home")
@@ -42,14 +42,14 @@ func readProject(ctx context.Context, in compose.Input, top string, m machine) *
 		p.input.EnvFiles = nil // that file is the default
 	}
 	for name, value := range map[string]string{"HOME": m.user.HomeDir, "USER": m.user.Username} {
-		if slices.Contains(p.Unset, name) || slices.Contains(p.Empty, name) {
+		if slices.Contains(p.Unset, name) || slices.Contains(p.Empty, name) { // the files use the variable, but it has no value
 			p.input.Variables[name] = value
 		}
 	}
 	if profiles := p.startedProfiles(); len(profiles) > 0 {
 		p.input.Variables["COMPOSE_PROFILES"] = strings.Join(slices.Concat(p.Profiles, profiles), ",")
 	}
-	if len(p.containers) == 0 { // without a name from Docker, the name that the files declare takes precedence over the folder's
+	if len(p.containers) == 0 { // without a name from Docker, the name that the files declare (p.Name) takes precedence over the folder's
 		p.input.Name = cmp.Or(loader.NormalizeProjectName(p.Name), p.input.Name)
 	}
 

@@ -30,7 +30,7 @@ func isRunningFalse(o terraform.Object) bool {
 func (n *jobRun) readResources(ctx context.Context, plan ...string) (all []resource) {
 	var shown terraform.ShowOutput
 	output, failure := n.runTerraform(ctx, noExtraEnv, append([]string{"show", "-json"}, plan...)...)
-	if err := json.Unmarshal(output, &shown); err != nil {
+	if err := json.Unmarshal(output, &shown); err != nil { // report Terraform's own error, if it has failed
 		n.addProblem(cmp.Or(failure, fmt.Sprintf("The state could not be read: %s.", err)))
 	}
 

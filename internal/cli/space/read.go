@@ -118,7 +118,7 @@ func readVolume(ctx context.Context, server *incus.Client, pool string, stored i
 		}
 	}
 
-	// A seed is a volume that belongs to a restore point of a cluster as a whole, rather than through its snapshots.
+	// The restore point of a database cluster is not a snapshot but a whole volume, called a seed.
 	if owner, point := restore.SeedOf(v.Config); owner != "" {
 		v.seedOwner = owner
 		v.restorePoints = append(v.restorePoints, point)
@@ -190,8 +190,8 @@ func (s serverState) withOwnersAndImageUsers(ctx context.Context, server *incus.
 	return s, nil
 }
 
-// readLockedOwners reports, for the owner of each possible leftover, whether it is locked. A locked owner must not be taken for destroyed, because an
-// apply creates volumes before their instances.
+// readLockedOwners reports, for the stack or App that owns each unused volume and each history profile, whether it is locked. A locked owner without
+// instances must not be taken for destroyed, because an apply creates volumes before their instances.
 func (s serverState) readLockedOwners(ctx context.Context, leases *lease.Leases) (map[string]bool, error) {
 	// First collect the owners as keys, then look up their locks.
 	locked := map[string]bool{}

@@ -31,7 +31,7 @@ type Item struct {
 	ProtectsData bool `json:"protects_data"`
 }
 
-// List returns the items of a project, in an order in which their DeleteCommand commands can be run.
+// List returns the items of a project, in an order in which their delete commands can be run.
 func List(ctx context.Context, server *incus.Client, leases *lease.Leases) ([]Item, error) {
 	s, poolUsage, err := readServer(ctx, server, leases)
 	if err != nil {
@@ -76,7 +76,7 @@ func (s serverState) volumeItems() (all []Item) {
 	return all
 }
 
-// folderItems returns the workloads' folders in shared storage. They never get a DeleteCommand command, because another cluster may use the same storage.
+// folderItems returns the workloads' folders in shared storage. They never get a DeleteCommand, because another cluster may use the same storage.
 // The folders are listed in each workload's version history, which the provider stores in an Incus profile.
 func (s serverState) folderItems() (all []Item) {
 	for _, p := range s.profiles {
@@ -125,7 +125,8 @@ func (s serverState) imageItems() (all []Item) {
 }
 
 // profileItems returns the leftover profiles, in which the provider stores locks and version histories. Profiles take no space, so those in use are
-// not listed. If no workload remains, it also returns the Incus project that holds the locks, provided that this is the default one.
+// not listed. If no workload remains, it also returns the Incus project that holds the locks, unless the user has chosen that project
+// instead of lease.DefaultProject.
 func (s serverState) profileItems() (all []Item) {
 	for _, p := range s.profiles {
 		item := Item{Kind: "profile", Name: p.Name, Owner: rollout.OwnerOfHistory(s.project, p.Profile), Note: "a lock"}

@@ -17,7 +17,7 @@ import (
 // This file holds the state that the link's goroutines share: on which node each address is, and whether it is ready. It keeps the routes into the tunnel
 // in sync with that state.
 
-// node is the state of the link on this node.
+// node is the state of this link. It is so named because each Incus node has one link for the bridge.
 type node struct {
 	link.Settings
 	tunnel       *tunnel       // nil if the bridge exists on only one node
@@ -26,9 +26,9 @@ type node struct {
 
 	mu        sync.Mutex
 	config    link.Config
-	locations link.AddressTable
-	ready     link.Readiness
-	hosts     link.Hosts
+	locations link.AddressTable // the node on which each address was last seen
+	ready     link.Readiness    // whether the replica at each address is ready
+	hosts     link.Hosts        // the instance names that the link has learned, with their addresses
 }
 
 // newNode sets up the network, loads the stored configuration, and starts each part of the link in a goroutine.
@@ -49,7 +49,7 @@ func newNode(settings link.Settings) (n *node, err error) {
 		}
 		parts = append(parts, n.exchangeReports, n.discoverMTU)
 	}
-	if settings.Learns {
+	if settings.Learns { // the link learns the instances' names, instead of getting them in its configuration
 		parts = append(parts, n.exchangeHosts)
 	}
 
@@ -84,7 +84,7 @@ func (n *node) configure(c link.Config) error {
 		errs = append(errs, n.tunnel.unroute(address))
 	}
 	for _, peer := range c.Peers {
-		errs = append(errs, n.tunnel.route(peer.Own, peer))
+		errs = append(errs, n.tunnel.route(peer.Own, peer)) // Own is the address of the peer itself
 	}
 	for address, peer := range n.locations.Remote(c.Peers) { // route these again, because a link that was replaced has a new key
 		errs = append(errs, n.tunnel.route(address, peer))
@@ -107,7 +107,7 @@ func (n *node) status() (s link.Status) {
 		s.Key = n.tunnel.publicKey()
 	}
 	for _, peer := range n.config.Peers {
-		if !peer.Away && !n.locations.Present(peer.Own, time.Now()) {
+		if !peer.Away && !n.locations.Present(peer.Own, time.Now()) { // Away: the peer's node is known to be offline or evacuated
 			s.Silent = append(s.Silent, peer.Node)
 		}
 	}
@@ -123,10 +123,10 @@ func (n *node) recordLocal(address netip.Addr) error {
 	}
 	now := time.Now()
 	if !n.locations.Present(address, now) {
-		n.ready.RecordArrival(address, now)
+		n.ready.RecordArrival(address, now) // a new address is not ready until its replica says so
 		n.requestReport()
 	}
-	if !n.locations.Record(address, link.OwnNode, now) || n.tunnel == nil {
+	if moved := n.locations.Record(address, link.OwnNode, now); !moved || n.tunnel == nil {
 		return nil
 	}
 	n.requestReport()
@@ -172,7 +172,7 @@ func (n *node) recordReport(from netip.Addr, report link.Report) error {
 			continue
 		}
 		n.ready.Record(address, !slices.Contains(report.Unready, address), now)
-		if n.locations.Record(address, peer.Node, now) {
+		if moved := n.locations.Record(address, peer.Node, now); moved {
 			errs = append(errs, n.tunnel.route(address, peer))
 		}
 	}

@@ -46,7 +46,7 @@ func (s Settings) Open(config incus.Config, engine *rollout.Engine) (client *inc
 			return nil, []Invalid{{"remote", err}}
 		}
 	}
-	if s.Address == "" {
+	if s.Address == "" { // use the Unix socket of a local Incus
 		s.applySocket(packagedSocket())
 	}
 	if s.wouldWasteTrustToken() {
@@ -79,8 +79,8 @@ func (s Settings) Open(config incus.Config, engine *rollout.Engine) (client *inc
 	}
 
 	prober := &probe.Prober{Server: client}
-	// The prober runs health checks, and may connect directly to an instance's address. Turn that off with a custom transport, which need not lead to
-	// a server on the real network: there, the same address may belong to an unrelated host.
+	// The prober runs health checks, and may connect directly to an instance's address. Forbid that if the caller has supplied its own HTTP transport. The
+	// server behind such a transport need not be on the real network, where the instance's address may belong to an unrelated host.
 	if config.Transport != nil {
 		prober.Direct = func(context.Context, string, string) (net.Conn, error) { return nil, errors.ErrUnsupported }
 	}

@@ -16,6 +16,9 @@ import (
 
 // This file handles Apps whose replicas form a cluster, such as PostgreSQL. The backup of a cluster holds the data volume of one member, called the
 // seed. A restore gives the seed to the first replica, and the rollout forms a new cluster from it.
+//
+// "Cluster" never means a cluster of Incus here. j.Wants[0] is the request of the App, and j.clusterSource says how to back up its cluster. A "return"
+// takes a running App back to the data of a restore point.
 
 // archiveSetting returns the name of the setting with which the App writes to an external archive, such as that of PostgreSQL's write-ahead log,
 // or "" if it writes to none. Two clusters must never write to the same archive. An App with a single server can have an archive too.
@@ -38,6 +41,7 @@ func (j *Job) checkCluster() error {
 
 // checkArchive rejects the creation of a copy (backup.from) that would write into the archive of the original App.
 func (j *Job) checkArchive() error {
+	// A restore only takes place while the App has no active instance (isServing).
 	if j.archiveSetting() != "" && j.From != "" && j.RequestsRestore() && !j.isServing() {
 		return validationError("a copy with backup.from would write into the archive of the original, because it has %s. "+
 			"Create it without that setting, and then give it an archive of its own", j.archiveSetting())
@@ -50,7 +54,7 @@ func (j *Job) checkSeed(opened *openedBackup) error {
 	a := j.Wants[0].App
 	kind, _ := j.Engine.Types.Get(a.Type)
 	seeder, ok := kind.(renderer.Seeder)
-	cannotStartFromSeed := ok && seeder.Source(a).Path == ""
+	cannotStartFromSeed := ok && seeder.Source(a).Path == "" // Path is the folder into which a seed would go
 	if cannotStartFromSeed && slices.ContainsFunc(opened.Volumes, func(v backup.Volume) bool { return v.Seed }) {
 		return validationError("%s has the data of a cluster, on which a plain server can't start. Restore it with the image and the upstreams of that time. "+
 			"One replica is enough", opened)
@@ -79,7 +83,8 @@ func (j *Job) checkAgentsSupportClusters(ctx context.Context) error {
 	return nil
 }
 
-// archiveWarnings warns that a restored App would write a second history into its archive, starting from an earlier point.
+// archiveWarnings warns if a restored App has an archive. The App continues from an earlier state, so what it writes may conflict with the later entries
+// that the archive already has.
 func (j *Job) archiveWarnings() []inventory.Problem {
 	returnsToRestorePoint := j.Wants[0].GoesBackTo(j.Wants[0].Prior.App) != ""
 	restores := returnsToRestorePoint || (j.RequestsRestore() && !j.isServing())

@@ -29,7 +29,8 @@ const (
 	Waiting = "waiting" // no backup of the current instances exists yet
 	Due     = "due"
 	Passed  = "passed"
-	// Failed lasts until there is a newer backup. Repeating the drill would fail every apply, and block all resources that depend on the owner.
+	// Failed lasts until there is a newer backup, and no drill runs meanwhile. Repeating the drill on the same backup would fail every apply, and block all
+	// resources that depend on the owner.
 	Failed = "failed"
 )
 
@@ -69,6 +70,7 @@ func (j *Job) Drill(ctx context.Context) (app.Warnings, error) {
 
 	failure := &rollout.Failure{App: j.owner(), Doing: "restore its latest backup into a sandbox", Cause: retry.ExplainCancel(err)}
 	errors.As(err, &failure) // use the sandbox's own failure, if err is one
+	// failure.Now lists sentences about the current state. Move the sandbox's advice there, because Advice is replaced below.
 	if failure.Advice != "" {
 		failure.Now = append(failure.Now, failure.Advice)
 	}
@@ -96,6 +98,7 @@ func (j *Job) runDrill(ctx context.Context) error {
 		return err
 	}
 
+	// Use the storage pool in which the provider's temporary containers (toolboxes) get their root disks.
 	host, err := j.Engine.ToolboxHostFor(ctx, j.Wants)
 	if err != nil {
 		return err
@@ -111,7 +114,7 @@ func (j *Job) runDrill(ctx context.Context) error {
 		saved, _ := opened.App(want.App.Name)
 		want.Start.Pages = page.Parse(saved.Pages)
 		for _, raw := range (inventory.Project{Instances: j.live.Instances}).OfApp(want.App.Name) {
-			// If the live instance has listened on the image's port, its copy must listen there too.
+			// If the live instance has listened on the image's port, its copy must listen there too. app.KeyUnanswered marks one that never has.
 			want.Start.Listens = raw.Config[app.KeyUnanswered] == ""
 			if want.Expected.Digest != "" && raw.Config[app.KeyDigest] == want.Expected.Digest {
 				want.Expected.Fingerprint = raw.Config[app.KeyImage] // use the local image, because a drill doesn't test the registry
@@ -133,7 +136,7 @@ func (j *Job) runDrill(ctx context.Context) error {
 	}
 
 	j.warn("Drill passed", "%s was restored, and was healthy: %s.%s", opened, passed.Startups, j.describeDrillMounts())
-	if passed.Doubts != "" {
+	if passed.Doubts != "" { // a web page differs from the one recorded in the backup
 		j.warn(page.ChangedTitle, "%s may lack data, because a page differs in its drill. %s. Check what the backup includes.", opened, passed.Doubts)
 	}
 	return nil

@@ -31,7 +31,7 @@ func (j *Job) drillMountsLive(source string) bool {
 func (j *Job) usesStandIn(source string) bool {
 	_, isData := app.ServerDataPath(map[string]string{"type": "disk", "source": source}) // false for system paths
 	isData = isData || slices.Contains(j.backedUpShares(), source)
-	isInBackupFolders := j.FolderOf(source) != ""
+	isInBackupFolders := j.FolderOf(source) != "" // the argument backup.folders covers the path
 	return (isData || isInBackupFolders) && !j.drillMountsLive(source)
 }
 
@@ -68,6 +68,7 @@ func (j *Job) fillServerFolders(ctx context.Context, opened *openedBackup, pool 
 		return err
 	}
 
+	// A volume.Partial describes a volume that is yet to be filled. FillAll below creates it, and calls the function that fills it.
 	name := temporary.SandboxName(j.owner())
 	p := volume.Partial{Location: inventory.Location{Pool: pool, Node: node}, Owner: name, FinalName: j.standInName()}
 	p.Config = map[string]string{incus.ShiftedKey: "true"} // Incus maps the file owners for each instance that mounts the volume
@@ -81,6 +82,7 @@ func (j *Job) fillServerFolders(ctx context.Context, opened *openedBackup, pool 
 	}
 
 	return j.Engine.Volumes(nil).FillAll(ctx, []volume.Partial{p}, func() error {
+		// Mount the volume in the backup agent, at target/server.
 		target := path.Join(backup.TargetFolder, name)
 		if err := agent.Mount(ctx, target, map[string]volume.Partial{"server": p}); err != nil {
 			return err

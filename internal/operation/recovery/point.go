@@ -33,7 +33,8 @@ func (j *Job) openReturnTarget(ctx context.Context, id string) (*openedBackup, e
 		return nil, err
 	}
 
-	if id != opened.snapshot.ID { // the name of the restore point must have exactly the backup's short ID
+	// The restore point will be named after the backup's short ID, so restore_point must spell the ID in exactly that way.
+	if id != opened.snapshot.ID {
 		return nil, validationError("set restore_point = %q for %s", app.BackupPoint(opened.snapshot.ID), opened)
 	}
 	if err := j.checkReturn(opened); err != nil {
@@ -51,7 +52,8 @@ func (j *Job) openReturnTarget(ctx context.Context, id string) (*openedBackup, e
 func (j *Job) checkReturn(opened *openedBackup) error {
 	for _, want := range j.Wants {
 		saved, _ := opened.App(want.App.Name)
-		comparesVersions := j.clusterSource != nil && saved.Version != "" && want.App.Version != "" // checkVersions compares the versions instead
+		// For a clustered App whose versions are both known, the images may differ: checkVersions compares the versions instead.
+		comparesVersions := j.clusterSource != nil && saved.Version != "" && want.App.Version != ""
 		if saved.Image != "" && len(want.ReplicaList()) > 0 && !want.HasImage(saved.Image) && !comparesVersions {
 			return validationError("%s has the data of %s, but %s has the image %q. Change that image too. `homelabops history %s %s` lists all edits",
 				opened, saved.Image, want.App.Name, want.App.Image, rollout.OwnerOf(j.Wants), want.RestorePoint)
@@ -105,6 +107,7 @@ func (j *Job) pointOf(opened *openedBackup) restore.Point {
 // volume whose snapshots count as snapshots of the live one. It reuses the downloads that an earlier apply has completed.
 func (j *Job) createRestorePoint(ctx context.Context, opened *openedBackup, liveVolumes []volume.Stored) (restore.Point, error) {
 	p := j.pointOf(opened)
+	// complete lists the spares that were downloaded earlier. err is checked after the loop.
 	complete, err := j.Engine.Volumes(nil).Where(ctx, nil, mayBeDownload, func(v volume.Stored) bool { return v.Config[app.KeyDownload] == j.owner() })
 
 	spares := map[string]string{}          // the name of each live volume's spare
@@ -132,5 +135,6 @@ func (j *Job) createRestorePoint(ctx context.Context, opened *openedBackup, live
 	if err != nil {
 		return p, err
 	}
+	// Take the snapshots on the spares, and record them under the names of the live volumes.
 	return p, j.Engine.PointStore().TakeOfSpares(ctx, p, func(name string) string { return spares[name] })
 }

@@ -15,10 +15,10 @@ import (
 )
 
 // This file isolates ("seals") the instances of a sandbox. It removes every device through which they could affect the server, the network or live data,
-// or makes the device read-only.
+// or makes the device read-only. A trial is one run of a sandbox.
 
 var (
-	// hostSocketPaths matches the paths on the server that may contain devices or sockets. A read-only mount doesn't keep a program from using these.
+	// hostSocketPaths matches the paths on the server that may contain device files or sockets. A program can use those even through a read-only mount.
 	hostSocketPaths = regexp.MustCompile(`^/(tmp|var|var/lib)?$|^/(dev|run|var/run|var/lib/incus)(/|$)|\.sock(et)?$`)
 	// containerSocketPaths matches the paths at which a container expects sockets.
 	containerSocketPaths = regexp.MustCompile(`^(/var)?/run(/|$)|\.sock(et)?$`)
@@ -92,11 +92,11 @@ func mayHaveSockets(disk map[string]string) bool {
 // keepHostName gives a container the host name of the live container, because some software, such as RabbitMQ, ignores data that was written under
 // another host name. It does so through raw.lxc, and only if the project allows that key, no raw.lxc from a profile would be overridden, and the user
 // has not set a host name there. expanded is the configuration including profiles.
-func (t *trial) keepHostName(config, expanded map[string]string, name string) {
+func (t *trial) keepHostName(config, expanded map[string]string, liveName string) {
 	const key = "lxc.uts.name"
 	const rawLXC = renderer.RawLXCKey
 	if lines := config[rawLXC]; t.allowsRawLXC && lines == expanded[rawLXC] && !strings.Contains(lines, key) {
-		config[rawLXC] = strings.TrimSpace(lines + "\n" + key + " = " + name)
+		config[rawLXC] = strings.TrimSpace(lines + "\n" + key + " = " + liveName)
 	}
 }
 

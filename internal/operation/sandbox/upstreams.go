@@ -20,11 +20,13 @@ import (
 
 // This file adds an App's upstreams (the Apps that it depends on, such as its database) to the sandbox. An upstream doesn't change in this apply, and
 // only its own apply knows its secrets. So it is not deployed from its configuration: the sandbox gets copies of its instances.
+//
+// A trial is one run of a sandbox. Its sandboxNames maps the name of each live App to the name of its copy.
 
 // chooseUpstreams selects the upstreams to copy: those with restore = true, whose data is part of the App's restore points, and those that have no data
 // and belong to no stack.
 func (t *trial) chooseUpstreams() {
-	a := t.Wants[0].App
+	a := t.Wants[0].App // the only App, unless the group is a stack
 	upstreamApps := a.Named()
 	for n, name := range upstreamApps {
 		if a.IsService() || t.sandboxNames[name] != "" { // the upstream is in the sandbox anyway, as are all services of a stack
@@ -114,14 +116,14 @@ func (t *trial) copyUpstreams(ctx context.Context, copies []volume.Stored) error
 		post.Profiles = raw.Profiles
 		post.Devices = t.devicesOfCopy(raw, copies)
 
-		post.Config = maps.Clone(t.commonConfig)
+		post.Config = maps.Clone(t.commonConfig) // the keys that all instances of the sandbox get
 		post.Config[app.KeyApp] = t.sandboxNames[raw.Config[app.KeyApp]]
 		// The copy must not have the backups, ports, addresses and upstreams of the original. Clear these keys explicitly, because Incus copies every key
 		// that the request doesn't set.
 		for _, key := range []string{app.KeyBackup, app.KeyPorts, app.KeyUses, app.KeyBinding, app.KeyFloating} {
 			post.Config[key] = ""
 		}
-		post.Config[app.KeyHaltedBackup] = ""
+		post.Config[app.KeyHaltedBackup] = "" // further backup settings, which would override app.KeyBackup
 		const rawLXC = renderer.RawLXCKey
 		post.Config[rawLXC] = logs.Without(raw.Config[rawLXC]) // remove the lines for the log volume, which the copy lacks
 		if raw.Config[rawLXC] != "" {
@@ -136,6 +138,7 @@ func (t *trial) copyUpstreams(ctx context.Context, copies []volume.Stored) error
 			delete(post.Devices["eth0"], "ipv6.address")
 		}
 
+		// Wait for the creation to end even if ctx is cancelled.
 		creation, err := instances.Create(ctx, t.node, post, instances.Clock.Now().Add(retry.OperationTimeout))
 		if err = errors.Join(err, instances.Await(context.WithoutCancel(ctx), post.Name, creation)); err == nil {
 			err = instances.Start(ctx, post.Name)

@@ -30,11 +30,11 @@ type Protection struct {
 	Backup  types.Object `tfsdk:"backup"`
 	Drill   types.String `tfsdk:"backup_drill"`
 	Sandbox types.String `tfsdk:"sandbox"`
-	// OnDestroy is set by Lifecycle.
+	// OnDestroy says what a destroy does to the workload's data. It is set by Lifecycle.
 	OnDestroy types.String `tfsdk:"on_destroy"`
 }
 
-// backupPolicy parses the argument "backup". It discards the Reader with its errors, which the validation of the configuration reports.
+// backupPolicy parses the argument "backup". It ignores errors, because the validation of the configuration reports them.
 func (p Protection) backupPolicy() recovery.Policy {
 	return new(argument.Reader).Backup(context.Background(), p.Backup)
 }
@@ -49,7 +49,8 @@ func (p Protection) ExtendTimeouts(l TimeLimits, restorePoint types.String) Time
 	return l
 }
 
-// PlanDrill plans the attributes sandbox and backup_drill. It schedules a drill by changing backup_drill from "due" to "passed".
+// PlanDrill plans the attributes sandbox and backup_drill. It schedules a drill by changing backup_drill from "due" to "passed". sandbox is always planned
+// as null, so a leftover sandbox that the refresh has found shows up as a change, and the apply deletes it.
 //
 // postpone leaves a due drill for a later apply. Callers set it if this apply makes the latest backup outdated or repairs something, because a failed
 // drill would keep Terraform from applying the resources that depend on this resource.
@@ -104,14 +105,14 @@ func (r *Base) RefreshProtection(ctx context.Context, name string, p *Protection
 		}
 	}
 
-	if hasBackups := policy.To != ""; hasBackups {
+	if hasBackups := policy.To != ""; hasBackups { // To names the homelabops_backup
 		agents, err := backup.AgentsIn(project, engine.PointStore(), policy.To)
 		if err != nil {
 			return diag.Diagnostics{r.Connection.Diagnose(ctx, fmt.Sprintf("read the backups of %s %q", r.noun, name), err)}
 		}
 
 		drill := policy.DrillState(agents, project, name, engine.Clock.Now())
-		if drill == recovery.Due && r.hasOfflineNode(ctx) { // the drill's sandbox would get no network
+		if drill == recovery.Due && r.hasOfflineNode(ctx) { // the sandbox needs a new network, which Incus can't create while a node is offline
 			drill = recovery.Waiting
 		}
 		p.Drill, warnings = outcome.Text(drill), agents.Warnings(name, engine.Clock.Now())

@@ -32,7 +32,7 @@ var deprecatedTexts = []struct{ text, advice string }{
 }
 
 // warnOfDeprecated warns about deprecated entries of "params" and "config", and about deprecatedTexts in any string. Deprecated arguments are not handled
-// here, because the schema marks them.
+// here, because the schema marks them. config is the raw configuration, and d is the same configuration after parsing.
 func warnOfDeprecated(config tfsdk.Config, d *Draft) diag.Diagnostics {
 	var diags diag.Diagnostics
 	warn := func(argument, name, advice string) {
@@ -47,11 +47,12 @@ func warnOfDeprecated(config tfsdk.Config, d *Draft) diag.Diagnostics {
 		}
 	}
 	for key := range d.Want.App.Config {
-		if renderer.IsContainerKey(key) {
+		if renderer.IsContainerKey(key) { // an oci.* key that has an argument of its own
 			warn("config", key+" in config", "Use command, user or working_dir instead.")
 		}
 	}
 
+	// Walk only returns the errors of its callback, which has none.
 	_ = tftypes.Walk(config.Raw, func(at *tftypes.AttributePath, value tftypes.Value) (bool, error) {
 		argument, _ := at.NextStep().(tftypes.AttributeName)
 		var text string
@@ -88,7 +89,8 @@ func upgradeUnversioned(state rawObject) error {
 			return err
 		}
 	}
-	if _, isFormat0 := rollout["steps"]; isFormat0 { // only format 0 has stored the steps; it also had other names for the strategies
+	if _, isFormat0 := rollout["steps"]; isFormat0 { // in schema version 0, only format 0 has stored the steps
+		// The keys are format 0's names for the strategies. "in-place" exists in both formats, with different meanings.
 		renamed := map[string]string{"hot": "in-place", "in-place": "recreate"}
 		if strategy, ok := renamed[rollout.text("strategy")]; ok {
 			rollout.set("strategy", strategy)
@@ -96,7 +98,7 @@ func upgradeUnversioned(state rawObject) error {
 		if rollout.text("change") == "create" {
 			rollout.set("strategy", "create")
 		}
-	} else if rollout != nil {
+	} else if rollout != nil { // format 1 lacked the attribute, but the current schema has it again
 		rollout.set("steps", []string{})
 	}
 	state.set("rollout_plan", rollout)
@@ -121,6 +123,6 @@ func loadFormat0Takeover(ctx context.Context, from outcome.Private) (Takeover, d
 		Unclaimed bool `json:"unclaimed"`
 	}
 	_, diags := outcome.Load(ctx, from, "found", &found)
-	found.Pending = found.Unclaimed // the old and the new name for: the instance doesn't have the provider's tags yet
+	found.Pending = found.Unclaimed // format 0 called this field "unclaimed": the instance doesn't have the provider's tags yet
 	return found.Takeover, diags
 }

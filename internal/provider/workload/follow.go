@@ -20,7 +20,8 @@ import (
 // This file implements follow_tag during a refresh and an apply; follow_plan.go has the plan. With follow_tag, a workload is updated when its image tag
 // points to a new build, which is identified by its digest. The refresh queries the registry, and saves the result as a follow.Record in private state for
 // the plan and the apply. In that record, Running is the build that the workload runs, and Rejected is the last build that was rolled back.
-// A Draft is a parsed configuration, and its field tags holds the settings follow_tag_retry and min_age.
+// A Draft is a parsed configuration, and its field tags holds the settings follow_tag_retry and min_age. An instance's Tags have nothing to do with image
+// tags: they are the metadata that the provider stores on the instance.
 
 // tagKey is the private state key for the storedTag.
 const tagKey = "tag"
@@ -76,7 +77,8 @@ func (r *Resource) refreshTag(
 	record, diags := loadTagRecord(ctx, from, d, d) // a refresh knows only the configuration in the state
 	record.RecordDevices(observed)                  // for record.HasData
 
-	// Find the running build. Prefer the metadata (Tags) of the newest instance over the state, unless it has the same Incus image and no recorded digest.
+	// Find the running build. The newest instance takes precedence over the state. But if that instance has no recorded digest, and runs the Incus image
+	// that the state names, then the digest in the state still applies.
 	digest := c.ImageDigest.ValueString()
 	newest := record.Newest(observed, d.Render(), d.hasData(&record))
 	if newest != nil && (newest.Tags.Digest != "" || newest.Tags.Image != c.ImageFingerprint.ValueString()) {
@@ -87,7 +89,7 @@ func (r *Resource) refreshTag(
 		diags.Append(outcome.Warnings(r.Noun, d.Want.App.Name, app.Warnings{r.TagCheckWarning(d.Want.App.Image, source, err)})...)
 	}
 
-	// A plan that runs the health checks should only report problems, and not that a build is waiting for min_age.
+	// The nightly update job ends with a plan that runs the health checks, and reports all its warnings. A build that waits for min_age must not cause one.
 	d.tags.IsNightlyCheck = r.Connection.ChecksHealth
 	// After an import or a restore, only the instance knows which build was rolled back.
 	record.RecallRejected(observed.First(), d.tags.Retry)
@@ -107,8 +109,9 @@ func (d *Draft) expectDigest(record follow.Record, digest string) {
 	}
 }
 
-// keepRunningVersion makes the instances keep their recorded version if they keep their build. The user sets the argument "version" to accept a new build,
-// so the argument is ignored until the workload gets that build. digest identifies the build that the workload has after this apply.
+// keepRunningVersion makes the instances keep their recorded version if they keep their build. The user may set the argument "version" to the version of a
+// new build, in order to accept that build. Until the workload gets that build, the argument would mislabel the running one, so it is ignored. digest
+// identifies the build that the workload has after this apply.
 func (d *Draft) keepRunningVersion(record follow.Record, digest string, observed inventory.App) {
 	keepsBuild := digest != "" && digest == record.Running.Digest
 	if i := observed.First(); i != nil && keepsBuild && record.IsOtherVersion(d.Want.App.Version) {
@@ -133,7 +136,7 @@ func (r *Resource) recordTagAfterApply(
 	}
 	digest := c.ImageDigest.ValueString()
 	if source, ok := follow.SourceOf(r.Connection.Reader, d.Want.App.Image, d.Renderer); ok {
-		record.SetRunning(ctx, source, digest) // sets record.Present
+		record.SetRunning(ctx, source, digest) // sets record.Running
 	}
 	if c.ImageVersion.IsUnknown() {
 		c.ImageVersion = outcome.Text(record.Running.Version)

@@ -34,7 +34,7 @@ type Succession struct {
 	// The remaining fields are set in step 2.
 	NewName       string         `json:"name,omitempty"`         // the name of the successor
 	TakesOverData bool           `json:"renames,omitempty"`      // the successor takes over the data of its old name
-	StartsEmpty   bool           `json:"starts_empty,omitempty"` // the successor has renamed_from = ""
+	StartsEmpty   bool           `json:"starts_empty,omitempty"` // the successor has renamed_from = "", so it declines the data
 	Images        []image.Wanted `json:"images,omitempty"`       // the images that the successor needs
 	Repository    string         `json:"repository,omitempty"`   // the successor's repository; only for homelabops_backup
 }
@@ -62,15 +62,15 @@ func (s Succession) KeepsNameAndRepo(state tftypes.Value) bool {
 func (r *Base) recordSuccession(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) (hasSuccessor bool) {
 	var s Succession
 	switch c := nameChangeOf(req); {
-	case c.isNew:
+	case c.isNew: // step 2
 		s = Succession{
 			FormerName: SuccessionIn(ctx, req.Private).FormerName, NewName: c.newName,
 			Repository: stringAttribute(req.Plan.Raw, "repository"), StartsEmpty: startsEmpty(req.Config.Raw),
 		}
-	case c.isDeleted && r.Connection.Known() && r.WasCreated(c.oldName):
+	case c.isDeleted && r.Connection.Known() && r.WasCreated(c.oldName): // this apply has already created a resource of the same name
 		s = Succession{NewName: c.oldName, Repository: stringAttribute(req.State.Raw, "repository")}
 		hasSuccessor = true
-	case c.isRenamed():
+	case c.isRenamed(): // step 1
 		s = Succession{FormerName: c.oldName}
 	default: // not a replacement: clear the record that an earlier, failed replacement may have left
 		resp.Diagnostics.Append(resp.Private.SetKey(ctx, successionKey, nil)...)

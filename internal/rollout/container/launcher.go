@@ -87,7 +87,7 @@ func (s *Setup) launcherSettings(spec renderer.Spec) launcher.Settings {
 	settings.Shares = withoutMountOptions(settings.Shares)
 	settings.AwaitsAddress = !s.Site.Server.HasExtension(fixedStartExtension) && s.networks.gateway != ""
 	s.addDefaultVariables(spec, &settings)
-	s.correctReusedVariables(spec, &settings)
+	s.correctReusedVariables(spec, &settings) // the server's copy of the image may have the variables of another image with the same files
 	isBareShell := len(settings.Command) == 1 && slices.Contains(shells, path.Base(settings.Command[0]))
 	settings.Stdin = settings.Stdin || (!s.App.IsService() && isBareShell)
 	for name, value := range specVariables(spec) {
@@ -115,7 +115,9 @@ func (s *Setup) launcherSettings(spec renderer.Spec) launcher.Settings {
 
 	s.addNetworkModeSettings(spec, &settings)
 	s.addWatcher(spec, &settings)
-	settings.HoldsRelays = s.HasClients // records that the hook of natLines can make clients wait even at a port with a proxy device
+	// An instance with clients gets an LXC hook (natLines) that can make them wait during an update. HoldsRelays tells later applies that this launcher can
+	// also do that on ports that an Incus proxy device relays without NAT.
+	settings.HoldsRelays = s.HasClients
 	settings.DockerDNS = s.usesDockerDNS(spec)
 	settings.FormerDNS = s.formerDNS
 	settings.AwaitsDevices = slices.ContainsFunc(slices.Collect(maps.Values(spec.Devices)), isRequiredHostDevice)
@@ -135,16 +137,17 @@ func (s *Setup) launcherSettings(spec renderer.Spec) launcher.Settings {
 	return settings
 }
 
-// addWatcher enables the watcher, a second process that runs the health checks inside the container. The image's program must be process 1 for that,
-// because LXC's init would wait for the watcher to exit. The provider's own agents (backup, Docker socket, monitor) need no watcher.
+// addWatcher enables the watcher, a second process that runs the health checks inside the container. That needs raw.lxc: without it, LXC's
+// init is process 1, and would wait for the watcher to exit. The provider's own agents (backup, Docker socket, monitor) need no watcher.
 func (s *Setup) addWatcher(spec renderer.Spec, settings *launcher.Settings) {
 	if app.IsAgent(s.App.Config) {
 		return
 	}
 
 	settings.HasWatcher = true
-	settings.TakesTurns = true              // the launcher can run the health gate's checks in turns with the watcher's
-	settings.HeedsFence = s.App.IsService() // the launcher won't start the program if the stack has abandoned the instance on an offline node
+	// An instance keeps its launcher when the provider is upgraded, so the next two fields tell later applies what this launcher can do.
+	settings.TakesTurns = true              // it keeps an update's health check and the watcher's from running at the same time
+	settings.HeedsFence = s.App.IsService() // it won't start the program if the stack was moved elsewhere while this node was offline
 	settings.HaltSignal = s.stopSignal(spec)
 	// Don't report an instance as ready if an evacuation may move it: `incus cluster restore` would mistake it for a stopped one, and not move it back.
 	settings.HidesReady = s.Site.Mode == fleet.Cluster && configValue(s.Site, spec, "cluster.evacuate") != "stop"
@@ -219,9 +222,11 @@ func (s *Setup) configureLauncher(spec renderer.Spec, config map[string]string) 
 	}
 
 	settings := s.launcherSettings(spec)
-	identityLines := applyIdentity(spec, config, &settings)
+	identityLines := applyIdentity(spec, config, &settings) // the host name, and the variables that differ between instances
 	config[launcher.Key] = settings.Text()
-	if !AllowsLowLevel(s.Site) || !lxc.CanPass(settings.Command) { // Incus 7.0.2 won't start with a command that LXC can't pass
+	// Make the launcher the command in oci.entrypoint in two cases. Without raw.lxc, there is no other way to start it. And Incus 7.0.2 won't start the
+	// instance if that key has a command that LXC can't pass.
+	if !AllowsLowLevel(s.Site) || !lxc.CanPass(settings.Command) {
 		config[renderer.CommandKey] = cmp.Or(spec.Config[renderer.CommandKey], launcher.Path)
 	}
 

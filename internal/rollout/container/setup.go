@@ -65,7 +65,7 @@ type Setup struct {
 
 	bridgesLAN      bool         // the macvlan device on the LAN becomes a bridged device, because its parent is a bridge
 	serverAddresses []string     // the server's own addresses, which a container with a macvlan device can reach only through the bridge
-	formerDNS       []netip.Addr // name server addresses of the service's earlier instances, which must keep working
+	formerDNS       []netip.Addr // the name server addresses that the service's earlier instances had, which must keep working
 }
 
 // Prepare reads the image and the networks that the new containers will use. It may create a temporary instance, but deletes it again. It returns nil if
@@ -102,7 +102,8 @@ func Prepare(ctx context.Context, server Incus, instances *instance.Client, inpu
 	if err != nil {
 		instances.Log(ctx, "could not read the configuration of the image from the server", map[string]any{"error": err.Error()})
 	}
-	if inputs.Image.MayBeOtherBuild { // the server's copy may have the settings of another image with the same files
+	// Incus keeps one copy of all images with identical files, with the settings of the first one. The other images "reuse" that copy.
+	if inputs.Image.MayBeOtherBuild {
 		if err := s.correctReusedProcess(ctx, instances); err != nil {
 			return nil, err
 		}
@@ -133,7 +134,7 @@ func (s *Setup) Configure(spec renderer.Spec, config map[string]string, devices 
 	for key, value := range mainProcess.Config() {
 		config[key] = cmp.Or(spec.Config[key], value)
 	}
-	if s.Image.MayBeOtherBuild {
+	if s.Image.MayBeOtherBuild { // override the settings that the server's copy has from another image; see Prepare
 		s.correctReusedKeys(spec, config)
 	}
 
@@ -142,12 +143,12 @@ func (s *Setup) Configure(spec renderer.Spec, config map[string]string, devices 
 			config["environment."+name] = value
 		}
 	}
-	if addsDockerEnv(s.App) {
+	if addsDockerEnv(s.App) { // record that the provider creates the file /.dockerenv
 		config[app.KeyDockerEnv] = "true"
 	}
 
 	launcherLines := s.configureLauncher(spec, config)
-	if AllowsLowLevel(s.Site) {
+	if AllowsLowLevel(s.Site) { // the project allows raw.lxc
 		userChoseSignal := s.App.Container.StopSignal != ""
 		config[renderer.RawLXCKey] = renderer.RawLXC(s.stopSignal(spec), userChoseSignal, launcherLines,
 			profileValue(s.Site, renderer.RawLXCKey), spec.Config[renderer.RawLXCKey])
@@ -160,7 +161,7 @@ func (s *Setup) Configure(spec renderer.Spec, config map[string]string, devices 
 	addDockerSocket(spec.Container.Options.Docker, devices)
 	s.networks.turnOffIPv6(config, devices)
 	s.bridgeLANDevice(devices)
-	delegateDeviceWait(config, devices)
+	delegateDeviceWait(config, devices) // the launcher, rather than Incus, waits for required host devices
 }
 
 // addAdoptedFolders handles the volumes of a stack that have replaced a folder on the server (adopt_folders). It mounts each original folder read-only,
@@ -176,8 +177,8 @@ func (s *Setup) addAdoptedFolders(devices map[string]map[string]string) {
 	}
 }
 
-// addDockerSocket adds the proxy device for Docker's socket, if the service mounts that socket. Unlike a device that the user configures, this one does
-// not pin the service to a node. The tag app.KeyPartOf marks it as added by the provider.
+// addDockerSocket adds the Incus proxy device for Docker's socket, if the service mounts that socket. d.Server is the socket on the server that the device
+// connects to. Unlike a device that the user configures, this one does not pin the service to a node. The tag app.KeyPartOf marks it as added by the provider.
 func addDockerSocket(d launcher.Docker, devices map[string]map[string]string) {
 	if d.Server == "" {
 		return
@@ -212,6 +213,6 @@ func (s *Setup) ConfigureIdle(spec renderer.Spec, config map[string]string) {
 	delete(config, launcher.Key)
 	maps.Copy(config, renderer.Container{Command: spec.Container.Command, WorkingDir: "/"}.Config()) // overrides the `config` argument too
 
-	// This tag lists the NICs that Configure has copied from profiles, but the devices were discarded above.
+	// app.KeyNICs lists the NICs that Configure has copied from profiles. Remove it, because Configure got a throwaway map for the devices.
 	delete(config, app.KeyNICs)
 }

@@ -48,6 +48,7 @@ func Inherit(ctx context.Context, e *rollout.Engine, want *plan.Request, awaitsB
 		return nil, nil
 	}
 
+	// The Inheritor compares the last build with the configured image. Of a plan, it needs only the App's class and its type's rules for versions.
 	class, _ := plan.ClassOf(kind, want.App)
 	inheritor := Inheritor{Last: last, FollowsTag: want.FollowTag, VersionArg: want.App.Version}
 	inheritor.Plan = plan.Plan{Versions: kind.Type().Versions, Class: class}
@@ -59,7 +60,7 @@ func Inherit(ctx context.Context, e *rollout.Engine, want *plan.Request, awaitsB
 		return nil, fmt.Errorf("%w: %s. %s", inventory.ErrRefused, choice.Refusal, history.howToStartEmpty())
 	}
 	want.Expected.Digest = choice.Digest
-	if choice.HoldReason == "" {
+	if choice.HoldReason == "" { // HoldReason says why the App stays on the last build, although its image tag points to another
 		return nil, nil
 	}
 	return app.Warnings{inheritor.Warning(want.App.Image, choice.HoldReason)}, nil

@@ -64,7 +64,7 @@ func (l *Set) configure(ctx context.Context, p *Placement) error {
 	})
 }
 
-// Await waits until every link receives packets from all its peers, and returns an error that names the silent nodes otherwise.
+// Await waits until every link receives packets from all its peers. If a link gives up waiting, the error names the nodes that it hears nothing from.
 func (l *Set) Await(ctx context.Context) error {
 	return l.forEachOnline(ctx, func(ctx context.Context, p *Placement) error {
 		if len(l.desiredConfig(p).Peers) == 0 {

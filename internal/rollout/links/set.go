@@ -37,7 +37,7 @@ func Of(project inventory.Project, tag string) []incus.Instance {
 type Placement struct {
 	Bridge    network.Addressed
 	Node      fleet.Node
-	Clustered bool
+	Clustered bool             // the server is an Incus cluster, so the link's name includes its node
 	Instances []incus.Instance // several after an interrupted update
 
 	publicKey  string // the public key of the link's tunnel, which its peers need
@@ -78,8 +78,8 @@ type Set struct {
 }
 
 // NewSet returns the Set of the needed links. The owner's other links in the project become surplus.
-func NewSet(e *rollout.Engine, owner Owner, project inventory.Project, needed []*Placement, content func(network.Addressed) link.Config) Set {
-	l := Set{Engine: e, Owner: owner, BridgeConfig: content, surplus: Of(project, owner.Tag)}
+func NewSet(e *rollout.Engine, owner Owner, project inventory.Project, needed []*Placement, bridgeConfig func(network.Addressed) link.Config) Set {
+	l := Set{Engine: e, Owner: owner, BridgeConfig: bridgeConfig, surplus: Of(project, owner.Tag)}
 	for _, p := range needed {
 		l.surplus = slices.DeleteFunc(l.surplus, func(raw incus.Instance) bool { return raw.Config[app.KeyApp] == p.Name() })
 		if p.Node.Online() {
@@ -95,6 +95,7 @@ func NewSet(e *rollout.Engine, owner Owner, project inventory.Project, needed []
 // link program with the right configuration.
 func (l *Set) IsUpToDate() bool {
 	isOutdated := func(p *Placement) bool {
+		// isCurrent checks the build and the instance's settings. The tag has the digest of the addresses, names and peers that were last sent to it.
 		return !p.isCurrent() || p.Instances[0].Config[app.KeyLinkConfig] != configDigest(l.desiredConfig(p))
 	}
 	return len(l.surplus) == 0 && !slices.ContainsFunc(l.Online, isOutdated)

@@ -44,7 +44,7 @@ func CheckInstances(ctx context.Context, c PlannedChange, img image.Image) []inv
 			all = append(all, container.Problems(c.Site, spec, img.Config)...)
 			all = append(all, container.BuildProblems(cmp.Or(img.Architecture, c.Site.Architecture()), spec.Container.Options)...)
 		}
-		// Without the image's configuration from the registry, the new instance would silently lose a health check that comes from the image.
+		// If the image's configuration couldn't be read from the registry, the new instance would silently lose a health check that comes from the image.
 		if err := health.UnreadCheck(c.Kind, c.Want.App, img.Fingerprint, t.Current); err != nil && img.IsConfigUnread() {
 			all = append(all, inventory.Problem{Err: err})
 		}
@@ -84,7 +84,8 @@ func lostOverrideWarnings(ctx context.Context, server Incus, replica *inventory.
 	old := replica.Active
 	defaults, _ := server.GetImageContainerConfig(ctx, old.Tags.Image) // if the image is gone, each value may be an override
 	current, _ := renderer.ContainerOf(old.Config, defaults)           // fails only for an invalid command, which Incus couldn't start
-	lost := next.Differences(next.Or(current))                         // the arguments that current sets and next leaves empty
+	filledIn := next.Or(current)                                       // next, with its empty arguments taken from current
+	lost := next.Differences(filledIn)                                 // so these are the arguments that current sets and next leaves empty
 	if len(lost) == 0 {
 		return nil
 	}

@@ -79,7 +79,7 @@ func (c PlannedChange) nodeProblems() []inventory.Problem {
 
 	for _, t := range c.Plan.Tasks {
 		stoppedUnexpectedly := t.WasStopped() && !t.Current.Halted // not by the argument running = false
-		startsReplicasTogether := c.Plan.Joint
+		startsReplicasTogether := c.Plan.Joint                     // all old instances stop, and then all new ones start, so the warning wouldn't apply
 		if stoppedUnexpectedly && !startsReplicasTogether {
 			all = append(all, inventory.Problem{WarningTitle: "Instance is stopped", Err: fmt.Errorf("%s is stopped. "+
 				"It will be started before the update, so that a rollback is possible", t.Current.Name)})
@@ -103,6 +103,7 @@ func (c PlannedChange) nodeProblems() []inventory.Problem {
 // in the middle of the rollout.
 func (c PlannedChange) balancerProblems() []inventory.Problem {
 	offline := c.Site.Offline()
+	// Forwards lists the App's endpoints. One that has backends is an Incus load balancer.
 	balancerIndex := slices.IndexFunc(c.Seen.Forwards, func(f inventory.Forward) bool { return len(f.Backends) > 0 })
 	if len(offline) == 0 || balancerIndex < 0 || !c.Plan.ReplacesActive() {
 		return nil
@@ -122,6 +123,7 @@ func (c PlannedChange) bootProblems() []inventory.Problem {
 			"or upgrade to Incus 6.0.2, or 6.5 or later.\n%s", inventory.ErrRefused, c.Site.Version, c.Site.Server.WhereToUpgrade())})
 	}
 
+	// Incus takes its stop timeout from a low-level setting, which a restricted project may forbid.
 	if !c.Site.Boot.AllowsShutdownTimeout && c.Want.App.Lifecycle.StopTimeout != 0 {
 		all = append(all, inventory.Problem{WarningTitle: "Short stop timeout", Err: fmt.Errorf("project %s does not allow low-level settings, "+
 			"so stop_timeout has no effect on a container image: Incus kills it one second after asking it to stop. Other instances get their "+

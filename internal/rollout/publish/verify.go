@@ -32,8 +32,9 @@ func (p *Publisher) connect(ctx context.Context, i *inventory.Instance, address 
 	return result.ExitCode
 }
 
-// gateway returns the managed network of an instance, and the host's IPv4 address on it. The address is zero if the instance has no launcher, if the
-// network is not a bridge, or if the network hasn't been read yet. Opening the instance's ports reads it.
+// gateway returns the managed network of an instance, and the host's IPv4 address on it, which is the target of test connections. The address is zero if
+// no such connection can be made: the instance has no launcher, the network is not a bridge, or the network is not in the cache p.server.networks. It is
+// added to that cache when the instance's ports are opened.
 func (p *Publisher) gateway(i *inventory.Instance) (bridge string, address netip.Addr) {
 	bridge = inventory.ManagedNetwork(i.Devices)
 	if network := p.server.networks[bridge]; network != nil && network.Type == "bridge" && i.Config[launcher.Key] != "" {
@@ -43,8 +44,8 @@ func (p *Publisher) gateway(i *inventory.Instance) (bridge string, address netip
 	return bridge, address
 }
 
-// refreshNeighborEntry makes an instance send a packet to the host, so that the host's neighbor table has its address. Incus 7.0 takes the target of
-// NAT from that table, which is emptied by each change of the bridge.
+// refreshNeighborEntry makes an instance send a packet to the host, so that the host's neighbor table has its address. Incus 7.0 looks in that table
+// for the address to which NAT forwards the instance's ports, and each change of the bridge empties the table.
 func (p *Publisher) refreshNeighborEntry(ctx context.Context, i *inventory.Instance) {
 	if _, gateway := p.gateway(i); gateway.IsValid() {
 		p.connect(ctx, i, gateway.String(), dnsPort) // it doesn't matter whether the connection is accepted
@@ -57,7 +58,7 @@ func (p *Publisher) refreshNeighborEntry(ctx context.Context, i *inventory.Insta
 // through NAT and the firewall's forwarding rules.
 func (p *Publisher) Verify(ctx context.Context) []string {
 	select {
-	case p.lock <- struct{}{}:
+	case p.lock <- struct{}{}: // a mutex for which the wait can be cancelled
 		defer func() { <-p.lock }()
 	case <-ctx.Done():
 		return nil

@@ -47,8 +47,8 @@ type Meter struct {
 	lock            chan struct{} // used as a mutex for the fields below
 	baselineSamples []sample      // taken before the update
 	samples         []sample      // taken by Signs during the last minute
-	loggedSteps     stepCounters
-	latestSigns     verdict.Work // the latest result of Signs
+	loggedSteps     stepCounters  // the step counters that the new instances have logged so far
+	latestSigns     verdict.Work  // the latest result of Signs
 }
 
 // NewMeter returns a Meter for the instances that list returns. output returns the latest lines that an instance has logged.
@@ -76,11 +76,11 @@ func (m *Meter) Signs(ctx context.Context) verdict.Work {
 	defer stop()
 	instances, err := m.listInstances(ctx)
 	latest := m.takeSample(ctx, instances, m.readAll)
-	latest.isComplete = err == nil && len(latest.counters) == len(instances)
+	latest.isComplete = err == nil && len(latest.counters) == len(instances) // an error only makes the sample incomplete
 	m.samples = lastMinute(append(m.samples, latest))
 
-	// signs.Advanced is the time of the last progress: many writes, or a higher step counter in the log of a new instance. Without new progress, it keeps
-	// its earlier value.
+	// Progress means many writes, or a higher step counter in the log of a new instance. Without new progress, signs.LastProgress keeps its earlier
+	// value.
 	signs := evaluate(m.samples, computeBaselines(m.baselineSamples))
 	if signs.LastProgress.IsZero() {
 		signs.LastProgress = m.latestSigns.LastProgress

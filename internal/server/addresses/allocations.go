@@ -22,13 +22,14 @@ type Allocations struct {
 	Holders map[netip.Addr]string `json:"holders,omitempty"` // the App that owns each address, or the name of an unmanaged instance
 }
 
-// IsDataInUse holds the addresses that instances actually have, as found by Observe.
+// InUse holds the addresses that instances actually have, as found by Observe.
 type InUse struct {
 	Holders       map[netip.Addr]string // the App that uses each address, or the name of an unmanaged instance
 	NodeOfOffline map[string]string     // maps each instance on an offline node, whose addresses are unknown, to that node
 }
 
-// offlineNodes returns the offline nodes that have an instance whose name, followed by a dash, starts with prefix.
+// offlineNodes returns the offline nodes that have an instance whose name, followed by a dash, starts with prefix. So the prefix "web-" selects the instances
+// that may belong to the App web: "web" itself, and names such as "web-1".
 func (u InUse) offlineNodes(prefix string) (nodes []string) {
 	for name, node := range u.NodeOfOffline {
 		if strings.HasPrefix(name+"-", prefix) {
@@ -51,7 +52,7 @@ func (a Allocations) UnseenHolders(inUse InUse) (holders []string) {
 // Reconcile returns a copy of the table that includes all addresses in use, and drops the unused addresses of the holders in idle.
 //
 // idle lists the holders for which no apply was running before the instances were listed. Any other holder may be about to create the instance for
-// its address. Nothing is dropped while instances are hidden on an offline node.
+// its address. Nothing is dropped while an offline node has instances, because their addresses are unknown.
 func (a Allocations) Reconcile(inUse InUse, idle []string) Allocations {
 	holders := map[netip.Addr]string{}
 	for address, holder := range a.Holders {

@@ -28,7 +28,7 @@ func (f Finder) Check(ctx context.Context, req Need) (Image, []inventory.Problem
 	switch {
 	case s.image.IsOCI:
 		all = s.checkInRegistry(ctx)
-	case s.parsedName.Remote == "" && s.remoteErr == nil: // a local image, which must already be on the server
+	case s.parsedName.Remote == "" && s.remoteErr == nil: // the name has no remote, so the image must already be on the server
 		if all, err = s.checkOnServer(ctx); err != nil {
 			return Image{}, nil, err
 		}
@@ -36,14 +36,15 @@ func (f Finder) Check(ctx context.Context, req Need) (Image, []inventory.Problem
 	return s.image, slices.Concat(all, s.warnings(), s.incompatibilities(), s.securityFixWarning(), s.versionProblems(ctx)), nil
 }
 
-// checkInRegistry reads the configuration of a container image from its registry, and warns if the image has no version tag.
+// checkInRegistry reads the configuration of a container image from its registry into s.image, and warns if the image has no version tag. An image is
+// pinned if the App must use a particular image on the server, s.PinnedFingerprint.
 func (s *lookup) checkInRegistry(ctx context.Context) []inventory.Problem {
 	s.image.Fingerprint = s.PinnedFingerprint
 	if s.PinnedFingerprint == "" { // the image isn't pinned, so the server will download it
 		s.image.Login = s.remote.ForServer()
 	}
 	s.readRegistry(ctx)
-	s.verifyConfigMatches()
+	s.verifyConfigMatches() // discards the configuration if the tag has moved since the server's image was downloaded
 
 	hasVersionTag := s.parsedName.Tag != "" && s.parsedName.Tag != "latest"
 	if s.FollowsTag || s.parsedName.Digest != "" || hasVersionTag {
@@ -54,7 +55,8 @@ func (s *lookup) checkInRegistry(ctx context.Context) []inventory.Problem {
 		"version tag. New releases are not deployed until you change `image`. Use a tag with a version, or set `follow_tag`", s.App.Image)}}
 }
 
-// checkOnServer reports a missing local image, and suggests setting `version` if the image declares one.
+// checkOnServer looks up a local image, and records its fingerprint and type in s.image. It reports a missing image, and suggests setting `version` if
+// the image declares one.
 func (s *lookup) checkOnServer(ctx context.Context) ([]inventory.Problem, error) {
 	found := &incus.Image{}
 	const anyInstanceType = ""
@@ -90,7 +92,7 @@ func Unsupported(server *incus.Server, remotes map[string]plan.ImageRemote, a re
 			"upgrade Incus to %s, or use a system image such as \"images:debian/13/cloud\".\n%s",
 			a.Image, server.Environment.ServerVersion, server.Recommended(), server.WhereToUpgrade())})
 	}
-	if a.Floating != nil {
+	if usesVRRP := a.Floating != nil; usesVRRP {
 		all = append(all, inventory.Problem{Err: fmt.Errorf("%w: endpoint.vrrp requires a second service in each instance, which container images "+
 			"such as %q don't run: use a system image", inventory.ErrRefused, a.Image)})
 	}

@@ -15,7 +15,8 @@ import (
 
 // This file handles stacks that were moved off an offline node. The instances and volumes that stay behind on that node are an abandoned copy of the
 // stack. They can't be changed while the node is offline, but a profile can. Each instance of a stack therefore has a profile for its node, the
-// fence, which is used to record the copy and to keep it from running when the node returns.
+// fence, which is used to record the copy and to keep it from running when the node returns. A fence is "open" while the stack may run on
+// the node, and "closed" once the copy is abandoned.
 
 // Abandoned records the copy of a stack on a node that was offline when an apply started the stack elsewhere. Its instances and volumes are left out
 // of all listings, even after the node has returned, so that no agent backs them up and no apply mistakes them for the stack. Its JSON names are part
@@ -62,7 +63,8 @@ func (a Abandoned) Fence() incus.Profile {
 	return fence
 }
 
-// FenceKey returns the config key with which the fence keeps the programs from running if someone starts their instances.
+// FenceKey returns the config key with which the fence keeps the programs from running if someone starts their instances: either a variable that makes
+// the launcher idle, or the key that makes Incus refuse the start.
 func (a Abandoned) FenceKey() string {
 	if a.Idles {
 		return "environment." + launcher.FenceVariable

@@ -93,7 +93,7 @@ func (a App) WithWrongPorts() []*Instance {
 
 // publishesItsPorts reports whether an instance's devices publish exactly the ports in its tag app.KeyPorts, and its relays point to its address.
 func (i *Instance) publishesItsPorts() bool {
-	var listeners []app.Published
+	var listeners []app.Published // the ports that the devices actually publish
 	for _, device := range i.PortDevices() {
 		_, target, _ := app.ProxyAddress(device["connect"])
 		if !app.IsTrue(device["nat"]) && len(i.Addresses()) > 0 && !slices.Contains(i.Addresses(), target.String()) {
@@ -111,11 +111,13 @@ func (i *Instance) publishesItsPorts() bool {
 	for _, p := range ports {
 		hasDevice := func(isRelay bool) bool {
 			return slices.ContainsFunc(listeners, func(l app.Published) bool {
-				return serves(l, p) && (l.Address.IsLoopback() || !l.Address.IsValid()) == isRelay // only a relay listens on all addresses
+				// A relay listens on loopback, or on all addresses (the zero Address). A NAT device does neither.
+				belongsToRelay := l.Address.IsLoopback() || !l.Address.IsValid()
+				return serves(l, p) && belongsToRelay == isRelay
 			})
 		}
-		_, relayed := p.Loopback()
-		needsRelay := relayed && !i.VM
+		_, isOnLoopback := p.Loopback()
+		needsRelay := isOnLoopback && !i.VM // only containers get relays
 		needsNAT := !p.Address.IsLoopback()
 		const relay, nat = true, false
 		if (needsRelay && !hasDevice(relay)) || (needsNAT && !hasDevice(nat)) {

@@ -21,6 +21,9 @@ import (
 // ACL of the same name. All bridges with the same set of shared networks use the same hub: they attach its ACL, which admits their peers, and they
 // forward unknown DNS names to its name server. When a stack joins a network, only the hub changes, and none of the peers.
 //
+// A bridge can have several ACLs, which are Incus's firewall rules. A stackView is one stack's view of the project's networks during an apply, and its
+// desiredRoster lists the project's bridges as they will be afterwards.
+//
 // Two alternatives don't work better. Incus address sets are no faster than an ACL: Incus 7.0 applies either once for each bridge that uses it, and
 // up to 7.0.1 it empties the set while doing so. A single real bridge for all stacks would restart its name server for each new alias, and a running
 // instance can't be moved to it.
@@ -35,7 +38,8 @@ type hub struct {
 	internal bool     // the hub serves internal bridges, which can reach only their peers
 }
 
-// hubPrefix returns the prefix of the names of a project's hubs. It can't match a stack's bridge, because a stack's name never begins with a dash.
+// hubPrefix returns the prefix of the names of a project's hubs. A dash follows Prefix where a stack's bridge has the stack's name. That name
+// never begins with a dash, so the result matches no stack's bridge.
 func hubPrefix(project string) string {
 	return fmt.Sprintf("%s-%.2x-", Prefix, sha256.Sum256([]byte(project)))
 }

@@ -111,6 +111,7 @@ func (n Network) Addresses(services []string) map[string]string {
 	all, taken := map[string]string{}, map[byte]bool{0: true, 1: true, 255: true} // the network, gateway and broadcast addresses
 	for _, name := range slices.Sorted(slices.Values(services)) {
 		address := n.Subnet().Addr().As4()
+		// The last byte starts at the hash of the name, and counts up to the next free value.
 		for address[3] = sha256.Sum256([]byte(name))[0]; taken[address[3]]; {
 			address[3]++
 		}

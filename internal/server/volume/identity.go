@@ -50,19 +50,19 @@ func NewestHistory(volumes []Stored) (newest plan.History) {
 // Owner returns the name of the App or the stack that the volume belongs to.
 func (i Identity) Owner() string { return cmp.Or(i.Config[app.KeyApp], i.Config[app.KeyStack]) }
 
-// WithOwner returns the identity that the volume would have if its App or stack were named holder.
-func (i Identity) WithOwner(holder string) Identity {
+// WithOwner returns the identity that the volume would have if its App or stack were named newOwner.
+func (i Identity) WithOwner(newOwner string) Identity {
 	config := maps.Clone(i.Config)
 	for _, key := range []string{app.KeyApp, app.KeyStack} {
 		if config[key] != "" {
-			config[key] = holder
+			config[key] = newOwner
 		}
 	}
 	// app.KeyDockerName is the name that Docker would give the volume, which is "<stack>_<key>" unless the Compose file sets another.
 	if key, isDefaultName := strings.CutPrefix(config[app.KeyDockerName], i.Owner()+"_"); isDefaultName {
-		config[app.KeyDockerName] = holder + "_" + key
+		config[app.KeyDockerName] = newOwner + "_" + key
 	}
-	return Identity{holder + strings.TrimPrefix(i.Name, i.Owner()), config}
+	return Identity{newOwner + strings.TrimPrefix(i.Name, i.Owner()), config}
 }
 
 // Is reports whether i identifies the configured volume v of the given App and replica.
@@ -74,8 +74,8 @@ func (i Identity) Is(appName, replica string, v renderer.Volume) bool {
 	return i.Config[app.KeyApp] == appName && i.Config[app.KeyVolume] == v.Name && (v.Shared || i.Config[app.KeyReplica] == replica)
 }
 
-// Same reports whether both identities are for the same configured volume of the same App or stack and replica. Their names may still differ in the
-// generation.
+// Same reports whether both identities are for the same configured volume of the same App or stack and replica. Their names may still differ, because a
+// name can include a generation number that tells a volume from the one that it replaces.
 func (i Identity) Same(other Identity) bool {
 	differs := func(key string) bool { return i.Config[key] != other.Config[key] }
 	return !slices.ContainsFunc([]string{app.KeyApp, app.KeyStack, app.KeyReplica, app.KeyVolume}, differs)

@@ -100,7 +100,7 @@ type Source struct {
 func (s *Store) Return(ctx context.Context, place inventory.Location, volume string, from Source, isManaged bool) error {
 	client := s.at(place)
 	s.Log(ctx, "restore volume "+volume+" from snapshot "+from.Snapshot, nil)
-	// ZFS can't restore a full volume, so its size limit may have to be lifted for the restore.
+	// ZFS can't restore a volume that has reached its size limit, so that limit may have to be lifted for the restore.
 	err := s.restoreDespiteLimit(ctx, client, place.Pool, volume, func() error {
 		laterSnapshots, err := s.blockingSnapshots(ctx, place, volume, from.Snapshot)
 		if err == nil && len(laterSnapshots) == 0 && from.StoredOn == volume {
@@ -111,7 +111,7 @@ func (s *Store) Return(ctx context.Context, place inventory.Location, volume str
 			return err
 		}
 
-		// The snapshot is on a spare, or a later snapshot prevents a restore in place.
+		// The snapshot is on a spare, or a later snapshot prevents a restore in place. So exchange the volume for a clone of the snapshot.
 		switch canExchange, err := s.canExchange(ctx, place, volume, isManaged); {
 		case err != nil:
 			return err
@@ -133,11 +133,12 @@ func (s *Store) CloneSnapshot(ctx context.Context, place inventory.Location, fro
 		return err
 	}
 
+	// Drop Incus's internal (volatile.*) keys, and then add the user ID mapping that the files had at the time of the snapshot.
 	clone.Config = maps.Clone(clone.Config)
 	maps.DeleteFunc(clone.Config, func(key, _ string) bool { return strings.HasPrefix(key, "volatile.") })
 	for _, snapshot := range all {
 		for key, value := range snapshot.Config {
-			if snapshot.Name == from.Snapshot && strings.HasPrefix(key, "volatile.idmap.") { // the user ID mapping that the files had at that time
+			if snapshot.Name == from.Snapshot && strings.HasPrefix(key, "volatile.idmap.") {
 				clone.Config[key] = value
 			}
 		}
@@ -166,10 +167,11 @@ func (s *Store) copyInPool(ctx context.Context, node string, from incus.StorageV
 // CheckSpaceOf returns the warnings and errors about the downtime and the disk space that snapshots need, for the volumes that an instance of another
 // App mounts as the given devices.
 func (s *Store) CheckSpaceOf(ctx context.Context, pools []fleet.Pool, i *inventory.Instance, devices []string) []inventory.Problem {
+	// CheckSpace works on the configured volumes of a Store, so build a Store in which the mounted volumes are configured as existing ones.
 	other := &Store{Env: s.Env, App: i.Tags.App, Project: s.Project, Cluster: s.Cluster, Pools: pools}
 	for _, device := range devices {
 		other.Volumes = append(other.Volumes, renderer.Volume{Name: device, Existing: i.Mounts[device].Volume})
 	}
 	neverMoves := func(string) bool { return false }
-	return other.Of(Replica{Current: i, KeepsInstance: true}).CheckSpace(ctx, neverMoves) // Stays: the replica keeps its instance
+	return other.Of(Replica{Current: i, KeepsInstance: true}).CheckSpace(ctx, neverMoves) // only snapshots need space, because no volume moves
 }

@@ -101,8 +101,8 @@ var Differences = []Difference{
 	},
 }
 
-// hasSystemPath reports whether the service mounts the server's /, or a path in /dev, /proc or /sys. These are the only mounts of server paths
-// that addHostPath leaves out of App.HostPaths, which is how they are recognized.
+// hasSystemPath reports whether the service mounts the server's /, or a path in /dev, /proc or /sys. All other mounts of server paths are listed
+// in App.HostPaths (see addHostPath), so it looks for a mount that is missing there.
 func hasSystemPath(s Service, _ types.ServiceConfig) bool {
 	for name, device := range s.App.Devices {
 		if _, isListed := s.App.HostPaths[name]; app.IsHostPath(device) && !isListed {

@@ -23,7 +23,7 @@ func (r *reader) lookUpPublic(name string) (string, bool) {
 	if name == "COMPOSE_PROJECT_NAME" {
 		return r.Name, true
 	}
-	text, set := r.Variables[name]
+	text, set := r.Variables[name] // the stack's argument `variables`
 	return text, set
 }
 
@@ -41,7 +41,7 @@ func (r *reader) privateLabels() map[string]privateLabel {
 		all[label] = privateLabel{shown, slices.Concat(all[label].variables, s.variables)}
 	}
 
-	for _, v := range r.scalars {
+	for _, v := range r.scalars { // the YAML values as they are written in the files, each with its path of keys
 		isLabel := len(v.keyPath) >= 4 && v.keyPath[0] == "services" &&
 			slices.Contains([]string{"labels", "deploy.labels"}, strings.Join(v.keyPath[2:len(v.keyPath)-1], "."))
 		if !isLabel {
@@ -77,7 +77,8 @@ func (r *reader) mayBeSecret(v privateValue) bool {
 	isPart := func(other privateValue) bool {
 		return secretVariable.MatchString(other.name) && len(other.value) >= shortest && strings.Contains(v.value, other.value)
 	}
-	return renderer.HasPlaceholder(v.value) || secretVariable.MatchString(v.name) || slices.ContainsFunc(r.privateValues, isPart)
+	isDeclaredSecret := renderer.HasPlaceholder(v.value) // the value of a declared secret is replaced with a placeholder
+	return isDeclaredSecret || secretVariable.MatchString(v.name) || slices.ContainsFunc(r.privateValues, isPart)
 }
 
 // perReplicaLabel matches the Traefik labels that only work if Traefik knows each replica as a separate server.
@@ -93,8 +94,11 @@ func (c *converter) allLabels() map[string]string {
 	return written
 }
 
-// readLabels sets the fields that a reverse proxy needs: Labels, FormerLabels and Exposed. A nil value means that the label exists, but is withheld.
-// FormerLabels is Labels as an earlier release computed it, which withheld every label with a private variable.
+// readLabels sets the fields that a reverse proxy needs: Labels, and Exposed, the lowest container port. A nil value in Labels means that the label
+// exists, but is withheld.
+//
+// It also sets FormerLabels, which is Labels as an earlier release computed it: that release withheld every label with a private variable. The provider
+// uses it to recognize such labels in Terraform's state, so that they alone don't cause an update.
 func (c *converter) readLabels() {
 	c.Labels = map[string]*string{}
 	c.FormerLabels = map[string]*string{}

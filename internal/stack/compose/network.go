@@ -29,7 +29,7 @@ func (c *converter) readNetwork() {
 		c.rejectIgnorable("network_mode", "network_mode", fmt.Sprintf("network_mode is %q, but the stack has no such container. "+
 			"Add the Compose file with that container to the stack's `files`", mode))
 	case mode == "none":
-		if c.UsesOverlay {
+		if c.UsesOverlay { // the stack has the argument uplink, so all services are on one overlay network
 			c.rejectIgnorable("network_mode", "network_mode", `network_mode is "none", but on an overlay each service reaches the others. Remove uplink`)
 		}
 	default:
@@ -102,7 +102,7 @@ func (r *reader) containerNames(s Service, byName map[string]Service) (names []s
 	if s.App.Replicas == 1 && !s.Deploy.Global && config.ContainerName == "" { // with several replicas, that name would be an instance's own
 		names = append(names, strings.ToLower(r.Name+"-"+s.Name+"-1"))
 	}
-	if r.isForSwarm() && r.levelAtLeast(SwarmLevel) {
+	if r.isForSwarm() && r.levelAtLeast(SwarmLevel) { // the names that Swarm adds, unless the stack follows a release without them
 		names = append(names, strings.ToLower("tasks."+s.Name), strings.ToLower(r.Name+"_"+s.Name), strings.ToLower("tasks."+r.Name+"_"+s.Name))
 	}
 	for network := range config.Networks {
@@ -131,6 +131,7 @@ func (c *converter) readResolver() {
 		}
 	}
 
+	// Releases before OptionsLevel didn't have separate networks, so a shared network doesn't count for a stack that still follows one of them.
 	needsStackDNS := len(c.project.Services) > 1 || (c.levelAtLeast(OptionsLevel) && slices.ContainsFunc(c.networksOf(config.Name), c.isSharedNetwork))
 	if needsStackDNS {
 		for key, values := range map[string][]string{"dns": config.DNS, "dns_search": config.DNSSearch} {
@@ -169,7 +170,8 @@ func (c *converter) readPorts() {
 			continue
 		}
 
-		// Without an address, the port is published on IPv4 and IPv6. So "::" is dropped, and so is "0.0.0.0" if another entry covers IPv6.
+		// Build the text [ADDRESS:]LISTEN:TARGET/PROTOCOL. Without an address, the port is published on all IPv4 and IPv6 addresses. So the address "::"
+		// is left out, and so is "0.0.0.0" if another entry publishes the same port on IPv6.
 		text := fmt.Sprintf("%s:%d/%s", listen, port.Target, cmp.Or(port.Protocol, "tcp"))
 		if ip, err := netip.ParseAddr(port.HostIP); err == nil && ip.Is6() && !ip.IsUnspecified() {
 			text = "[" + port.HostIP + "]:" + text
@@ -206,7 +208,7 @@ func (c *converter) publishesOnIPv6(port types.ServicePortConfig) bool {
 }
 
 // checkConflicts rejects two services that publish the same port or would get the same App name. If several services claim a host name, it leaves
-// that name to only one of them, and adds a note.
+// that name to only one of them by changing the others' Aliases, and adds a note.
 func (r *reader) checkConflicts(services []Service) (errs []error) {
 	for n, s := range services {
 		for _, other := range services[:n] {

@@ -56,8 +56,8 @@ func (r *reader) allUnencrypted(keys []string) bool {
 	})
 }
 
-// readDeploy converts the key deploy, except for resources, restart_policy and labels, which are read elsewhere. Here and below, c.honours returns true
-// unless the stack still follows a release that ignored the setting.
+// readDeploy converts the key deploy, except for resources, restart_policy and labels, which are read elsewhere. Here and below, c.honours(SwarmLevel, …)
+// returns true, unless the stack still follows a release from before the support for Swarm's settings. Its other arguments name the setting for the plan.
 func (c *converter) readDeploy() {
 	name := c.config.Name
 	if c.App.Replicas > 1 {
@@ -114,7 +114,7 @@ func (c *converter) readUpdateConfig(u types.UpdateConfig, written any) {
 		c.noteIgnored("deploy.update_config", "only order: start-first replaces the replicas one by one")
 		return
 	}
-	if c.UsesOverlay {
+	if c.UsesOverlay { // the stack has the argument uplink, which is unrelated to the Compose driver overlay
 		c.noteIgnored("deploy.update_config", "with uplink, a service has one address")
 		return
 	}
@@ -138,7 +138,8 @@ func (c *converter) readTemplates() {
 	}
 }
 
-// checkReplicaWrites rejects a service whose replicas would write to the same volume or folder, unless the user has allowed that with share_safe.
+// checkReplicaWrites rejects a service whose replicas would write to the same volume or folder, unless the user has allowed that with share_safe. It also
+// sets Deploy.SharesSafely, and marks the volumes of a service with several replicas as shared.
 func (c *converter) checkReplicaWrites() {
 	const advice = "Run one replica, or say why the software allows that: "
 	name := c.config.Name
@@ -177,6 +178,7 @@ func (c *converter) shareVolumes(writesOutside bool) {
 		if v.Common != nil {
 			reason = c.WhyShareSafe(c.config.Name, v.Common.Key)
 		}
+		// If all mounts are safe to share, a volume without a share_safe reason must be read-only.
 		if !writes || (reason == "" && c.Deploy.SharesSafely) {
 			reason = onlyReads
 		}

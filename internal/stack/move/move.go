@@ -2,7 +2,7 @@
 // the locks.
 //
 // An apply takes the following steps, each of which does nothing if it isn't needed. An abandoned copy is the set of instances and volumes that a stack
-// left on an unavailable node when it was started elsewhere.
+// left on an unavailable node when it was started elsewhere. Any other "copy" is the duplicate of a volume that a move makes on the new node.
 //
 //	Abandon   gives up the stack's instances and volumes on an offline or evacuated node
 //	Retire    deletes the abandoned copies whose nodes are back
@@ -39,8 +39,8 @@ type Move struct {
 	Pools []string // the storage pools to search if the client can't list all pools
 
 	To        string                // the node that the volumes move to; empty if they stay
-	ToAbandon []inventory.Abandoned // the copies that this apply abandons on offline nodes
-	ToRetire  []inventory.Abandoned // copies that an earlier apply abandoned, and whose nodes are back or removed from the cluster
+	ToAbandon []inventory.Abandoned // the instances and volumes that this apply abandons on offline nodes
+	ToRetire  []inventory.Abandoned // those that an earlier apply abandoned, and whose nodes are back or removed from the cluster
 }
 
 // GiveUp cleans up after an interrupted move whose old node is lost. It deletes the instances that mount the unfinished copies and then calls End, so that
@@ -65,7 +65,7 @@ func (m Move) GiveUp(ctx context.Context, e *rollout.Engine) (app.Warnings, erro
 	}
 
 	warnings, err := m.End(ctx, e)
-	if len(warnings) > 0 {
+	if keptVolumes := len(warnings) > 0; keptVolumes { // End warns about the volumes that it keeps
 		warnings = append(warnings, app.Warning{Title: "Newer data than the backup", Text: "an interrupted move has left volumes on another node, " +
 			"which may have data that the backup lacks. They are kept as old-NAME-TIME. Look at them before you delete them."})
 	}

@@ -12,7 +12,8 @@ import (
 	"unicode"
 )
 
-// This file adds the defaults that Traefik's Docker provider derives from a container, such as its address and port, which the file provider can't know.
+// This file adds the defaults that Traefik derives from a container when it reads labels from Docker, such as the address and the port. Traefik can't know
+// them when it reads the same configuration from a file. "Docker provider" is Traefik's name for the first way, and has nothing to do with Terraform.
 
 // Service is a Compose service of a stack, as opposed to a service in Traefik's configuration.
 type Service struct {
@@ -28,7 +29,8 @@ const UnknownPort = -1
 // ErrUnknownPort means that the configuration depends on an UnknownPort.
 var ErrUnknownPort = errors.New("the port is not known yet")
 
-// isEnabled reports whether Traefik would route to the service.
+// isEnabled reports whether Traefik would route to the service. Without the label traefik.enable, that is the case if byDefault is set and the service has
+// any label that may be Traefik's.
 func (s Service) isEnabled(byDefault bool) (bool, error) {
 	for label, value := range s.Labels {
 		if !strings.EqualFold(label, prefix+"enable") {
@@ -46,7 +48,7 @@ func (s Service) isEnabled(byDefault bool) (bool, error) {
 	return byDefault && slices.ContainsFunc(slices.Collect(maps.Keys(s.Labels)), mayBeTraefikLabel), nil
 }
 
-// defaultName returns the name that Docker's provider gives a router or a service if the labels have none.
+// defaultName returns the name that the Docker provider gives a router or a service if the labels have none.
 func (s Service) defaultName() string {
 	separates := func(c rune) bool { return !unicode.IsLetter(c) && !unicode.IsNumber(c) }
 	return strings.Join(strings.FieldsFunc(s.Name+"_"+s.Stack, separates), "-")
@@ -114,6 +116,7 @@ func (s Service) addServer(protocol string, balancer *node) error {
 	delete(balancer.children, "server")
 	balancer.children["servers"] = &node{schema: &option{}, children: map[string]*node{"[0]": server}}
 
+	// take removes an option from server, and returns its value.
 	take := func(name string) string {
 		found := cmp.Or(server.children[name], &node{})
 		delete(server.children, name)

@@ -42,7 +42,7 @@ type poll struct {
 
 	// These maps replace the Agent's maps if the poll succeeds. They are built from scratch, which drops the entries of deleted instances.
 	nextAddresses map[string]cachedAddress
-	nextStarts    map[string]startHistory
+	nextStarts    map[string]startHistory // by instance name: its recent starts, which reveal a crash loop
 }
 
 // cachedAddress is the IPv4 address that an instance received from DHCP.
@@ -88,7 +88,7 @@ func (p poll) buildList(ctx context.Context, instances []incus.Instance) *contai
 	list := &containerList{entries: map[string]entry{}}
 	hidden := map[string]bool{}
 	for id, replica := range chooseInstances(p.settings.Project, instances) {
-		hidden[id] = isHidden(replica.Instance)
+		hidden[id] = isHidden(replica.Instance) // some of its labels may be missing, such as those that make a proxy require a login
 		if hidden[id] {
 			continue
 		}
@@ -111,8 +111,10 @@ func (p poll) buildList(ctx context.Context, instances []incus.Instance) *contai
 			e.health = ""
 			list.mayChangeSoon = true
 		}
-		if l, _ := listing.Of(replica.Config); l.Closed { // an update wants the service to keep its routes, but to get no requests
-			e = e.withClosedAddress()
+		// A listing is what the provider stores on an instance for this API. Closed means that an update wants the service to keep its routes in a
+		// reverse proxy, but to get no requests.
+		if l, _ := listing.Of(replica.Config); l.Closed {
+			e = e.withClosedAddress() // keeps the labels, but no address at which the instance can be reached
 		}
 		list.entries[id] = e
 	}
@@ -123,14 +125,14 @@ func (p poll) buildList(ctx context.Context, instances []incus.Instance) *contai
 		unreachable[raw.Name] = raw.Status == incus.StatusError
 	}
 
-	// Carry over the containers that are only temporarily out of service, so that a proxy doesn't delete their routes.
+	// Carry over the containers that are only temporarily out of service, so that a reverse proxy doesn't delete their routes.
 	previous := p.previous
-	if previous.entries == nil { // this is the first poll
+	if previous.entries == nil { // this is the first poll, so assume that every container was serving
 		previous = list.assumedPrevious()
 	}
 	list.carryOver(previous, p.clock.Now(), func(e entry) outageCause {
 		switch {
-		case hidden[e.id]: // never keep a hidden container, even during an update; its route might lack its login
+		case hidden[e.id]: // never keep a hidden container, even during an update, because its labels may be incomplete
 		case unreachable[e.instance]:
 			return causeNodeUnreachable
 		case p.isLocked(ctx, e.owner):

@@ -25,6 +25,8 @@ import (
 
 // This file implements `homelabops status`. It runs the monitor's checks once in the user's own process, so it works without a homelabops_monitor.
 // Grace periods don't apply: every problem is listed at once.
+//
+// An owner is a stack, or an App or instance outside a stack. Each check adds its alerts to a pollResult, keyed by their subject, such as an instance.
 
 // Overview is the status of a project. Its JSON form is the output of `homelabops status`.
 type Overview struct {
@@ -86,7 +88,7 @@ func Inspect(ctx context.Context, server *incus.Client, checker redundancy.Check
 		for _, inst := range p.replicasOf(owner) {
 			row := shared.withInstance(inst)
 			row.Health = m.statusOf(ctx, p, inst)
-			member := m.checkResults[inst.Tags.App].cluster.Members[inst.Name]
+			member := m.checkResults[inst.Tags.App].cluster.Members[inst.Name] // zero unless the App is a database cluster
 			row.Role, row.Lag = member.Role, member.Lag
 
 			switch {
@@ -132,7 +134,7 @@ const checkOutputLimit = 400
 // because it may contain a secret.
 func (m *Monitor) checkOutput(ctx context.Context, p project, i *inventory.Instance) string {
 	output := m.instanceClient().Health(ctx, p.instance(i.Name)).Output
-	if needsExternalCheck(i) {
+	if needsExternalCheck(i) { // the instance doesn't run its checks itself
 		output = m.Checker.Probe(ctx, i).Output
 	}
 	return mask.Shorten(strings.TrimSpace(mask.Plain(output)), checkOutputLimit)
@@ -200,7 +202,7 @@ func (m *Monitor) findCrashes(ctx context.Context, p project) map[string]bool {
 
 				mu.Lock()
 				defer mu.Unlock()
-				i.Crashing = found != nil && !i.Halted
+				i.Crashing = found != nil && !i.Halted // Halted: stopped on purpose, with running = false
 				crashes[i.Name] = i.Crashing
 			})
 		}
@@ -215,7 +217,8 @@ func (p project) ownerRow(owner string) Row {
 	if len(names) == 0 {
 		return Row{Name: owner}
 	}
-	agents, _ := backup.AgentsIn(p.Project, nil, names[0]) // an agent of a later release counts as missing
+	// The error is about a backup agent from a later release of the provider. Such an agent counts as missing.
+	agents, _ := backup.AgentsIn(p.Project, nil, names[0])
 	return Row{Name: owner, HasBackup: true, LastBackup: agents.Statuses()[owner].LastSuccess}
 }
 

@@ -29,13 +29,13 @@ const testPodManifest = `{"metadata": {"name": %q, "annotations": {%q: %q}}, "sp
 
 func testPodName(instance string) string { return testPodPrefix + nodeName(instance) }
 
-// createTestPod creates the test pod for the new instance cluster.Self, and replaces any earlier one. It does nothing if the user's permissions or the
-// cluster's policies forbid the pod.
+// createTestPod creates the test pod for the new instance cluster.Self, and replaces any earlier test pod. It does nothing if the user's permissions or
+// the cluster's policies forbid the pod.
 func (c *client) createTestPod(ctx context.Context, cluster renderer.Cluster) error {
 	instance := cluster.Self.Instance
 	var daemonSets []string
 	for _, old := range cluster.Peers {
-		if !old.Active || old.Replica != cluster.Self.Replica {
+		if isBeingReplaced := old.Active && old.Replica == cluster.Self.Replica; !isBeingReplaced {
 			continue
 		}
 		pods, err := c.podsOf(ctx, old.Instance)
