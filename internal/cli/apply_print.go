@@ -58,8 +58,8 @@ func (t *tailedFile) showNewLines() {
 	}
 }
 
-// runWithProgress runs Terraform, and meanwhile prints the provider's steps and the new lines of otherFiles. It returns Terraform's exit status as an
-// exitCode, even on success.
+// runWithProgress runs Terraform, and meanwhile prints the provider's steps and the new lines of otherFiles. The result is never nil: if Terraform has
+// run, it is an exitCode, the error type that carries an exit status, even if that status is 0.
 func (r terraformRunner) runWithProgress(run *exec.Cmd, otherFiles ...*tailedFile) error {
 	steps, err := r.tailFile("steps", r.printStep)
 	if err != nil {

@@ -73,10 +73,12 @@ With a path, list that file or folder in the backups, for use with cp --backup.`
 			result printable
 			err    error
 		)
-		switch at := parseOperand(words[0]); {
-		case !at.isLocal() && len(words) > 1:
+		at := parseOperand(words[0])
+		hasPath := !at.isLocal() // NAME:PATH; the parser is that of cp, to which a plain NAME looks like a local file
+		switch {
+		case hasPath && len(words) > 1:
 			return fmt.Errorf("usage: %s", cmd.UseLine())
-		case !at.isLocal():
+		case hasPath:
 			result, err = on.historyOfPath(ctx, at, *index)
 		case len(words) > 1:
 			result, err = on.restoreInstructions(ctx, words[0], words[1])
@@ -170,6 +172,7 @@ func (s server) backupAgentsOf(r replica) (backup.Agents, error) {
 	return agents, nil
 }
 
+// entryOfPoint describes a restore point as an entry of the history.
 func entryOfPoint(p restore.Point) historyEntry {
 	e := historyEntry{Name: p.Name, Kind: restorePointKind, Time: p.Time.UTC(), Cause: p.Why(), Versions: map[string]string{}, point: &p}
 	for _, a := range p.Apps { // the App of a service is named STACK-SERVICE

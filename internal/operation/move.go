@@ -48,7 +48,8 @@ func giveUpMove(ctx context.Context, o *operation) error {
 // if the main rollout is itself a rolling update.
 func moveReplicas(ctx context.Context, o *operation) error {
 	kind := o.Stack.Strategy().Kind
-	// A service is marked as StartsFirst if it gets a rolling update. Outside a rolling update of the whole stack, that means that it only moves.
+	// StartsFirst marks a service whose new instance starts before the old one stops. Unless the whole stack is updated that way (StackRolling), only
+	// the services that merely change nodes have this mark.
 	movers := slices.DeleteFunc(slices.Clone(o.deployment.Services), func(want plan.Request) bool { return !want.StartsFirst() })
 	if kind == plan.StackRolling || len(movers) == 0 {
 		return nil
@@ -130,12 +131,13 @@ func (o *operation) needsAbandonedInstances() bool {
 		return false
 	}
 
-	// The rollout has started and the data is not on the lost node, so the instances on the other nodes carry on without that node.
+	// If the rollout has started (it has Results) and the data is not on the lost node, the instances on the other nodes carry on without that node.
 	if o.Results != nil && !o.Backup.HasLostDataNode {
 		return false
 	}
 
-	// New instances that still exist may have written to the restored data. The old instances must then stay fenced off.
+	// Either no rollout has started, or the data was on the lost node, and the rollout ran on data from a backup. If new instances remain and were not
+	// rolled back, they may have written to that data, so the abandoned instances must stay fenced off.
 	remains := slices.ContainsFunc(o.Results, func(r rollout.Result) bool { return r.Begun && !r.App.Empty() })
 	return !remains || errors.Is(o.Err, rollout.ErrRolledBack)
 }

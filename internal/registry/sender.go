@@ -38,7 +38,8 @@ func (s sender) RoundTrip(request *http.Request) (*http.Response, error) {
 	request = request.Clone(request.Context())
 	request.Header.Set("User-Agent", s.userAgent)
 	if request.URL.Host == s.server.Host {
-		// Enforce the configured scheme. go-containerregistry 0.22 tries plain HTTP for all private addresses, and only for those.
+		// Enforce the configured scheme. The library go-containerregistry 0.22 would choose by the address: it tries plain HTTP for all private
+		// addresses, and only for those.
 		request.URL.Scheme = s.server.Scheme
 	}
 	if request.URL.Scheme != "https" && s.server.Scheme == "https" {
@@ -84,7 +85,7 @@ func (s sender) send(request *http.Request) (*http.Response, error) {
 
 // retryDelay returns the delay before the next attempt, and reports whether the request should be retried at all.
 func retryDelay(request *http.Request, response *http.Response, err error, attempt int) (time.Duration, bool) {
-	if request.Body != nil {
+	if request.Body != nil { // the first attempt has consumed the body
 		return 0, false
 	}
 
@@ -116,7 +117,7 @@ func isTemporaryFailure(response *http.Response, err error) bool {
 	}
 
 	_, isUntrusted := errors.AsType[*tls.CertificateVerificationError](err)
-	_, isPlain := errors.AsType[tls.RecordHeaderError](err)
+	_, isPlain := errors.AsType[tls.RecordHeaderError](err) // the server doesn't speak TLS
 	return !isUntrusted && !isPlain
 }
 

@@ -27,7 +27,7 @@ type group struct {
 	workMeter *work.Meter // detects activity that can extend a health deadline; nil if the user has set all deadlines
 
 	pageTimedOut bool // an HTTP request of the page check got no response in time, so recordPages sends no more requests
-	hasNewLabels bool // commitListing has written the new Docker labels of all Apps
+	hasNewLabels bool // commitListing has written the new labels of all Apps, which the Docker socket shows to proxies
 
 	upgrade          *writerUpgrade // the major upgrade that is under way; nil for none
 	hasUndoneUpgrade bool           // this rollout has rolled back an interrupted major upgrade
@@ -63,8 +63,8 @@ func (g *group) isJoint() bool {
 	return slices.ContainsFunc(g.runs, func(r *run) bool { return r.plan.Joint })
 }
 
-// isAllOrNothing reports whether a failure must also undo the updates that were made in place. That is the case for several Apps, and for one
-// App whose restore point is taken jointly, with all instances stopped.
+// isAllOrNothing reports whether a failure must also undo the updates that were made in place, without a new instance. That is the case for several
+// Apps, and for one App whose restore point covers all replicas at the same moment (Point.IsJoint).
 func (g *group) isAllOrNothing() bool { return len(g.runs) > 1 || g.Point.IsJoint }
 
 // newInstance identifies an instance that the rollout creates, by its App and its replica.
@@ -96,7 +96,7 @@ func (n newInstance) setTags(ctx context.Context, tags map[string]string) error 
 // finds that tag, and otherwise rolls all of them back. Until then, each new instance has the rollout's ID in its tag app.KeyPending.
 
 // writeCommitTag commits the group by tagging its first new instance. It runs before any traffic is switched, so that the recovery from a killed
-// apply never discards what clients write from then on. The running apply can still roll back; see revokeCommit.
+// apply never discards what clients write from then on. The tag only binds later applies: this one can still roll back, after revokeCommit.
 func writeCommitTag(r *run, ctx context.Context) error {
 	first := r.group.newInstances()[0]
 	r.group.commitSent = true
@@ -113,7 +113,7 @@ func revokeCommit(b *rollback, ctx context.Context) error {
 	}
 	// retry.Gone ignores the error if the instance no longer exists.
 	_, err := retry.Gone(b.group.newInstances()[0].setTags(ctx, map[string]string{app.KeyPending: b.group.rolloutID, app.KeyCommitted: ""}))
-	return b.notBegun(err)
+	return b.notBegun(err) // nil, or a failure that says that the rollback has changed nothing yet
 }
 
 // propagateCommit copies the commit tag from the first new instance to the others.

@@ -23,7 +23,7 @@ import (
 // startOldVersion starts an old instance and waits until it is healthy. Every operation that returns an App to an earlier state starts its instances this
 // way. It returns the instance and the time at which it became healthy.
 //
-// The instance may pass either the previous or the new health check, because either one may be the faulty one. The timeout is that of a rollback,
+// The instance may pass the health check of either the previous or the new configuration, since either check may be wrong. The timeout is that of a rollback,
 // which may be longer than the deadline of a new instance.
 func (r *run) startOldVersion(ctx context.Context, old *inventory.Instance) (*inventory.Instance, time.Time, error) {
 	target := &health.Monitored{App: r.want.AppOf(old.Tags.Replica)}
@@ -66,8 +66,8 @@ func (r *run) newCheckTarget(a renderer.App, i *inventory.Instance) *health.Moni
 	return s
 }
 
-// resumeStopped calls startOldVersion for each replica that shouldResume selects, and continues after a failure. It does nothing if the App's programs have
-// finished, so that its instances are meant to stay stopped.
+// resumeStopped calls startOldVersion for each replica that shouldResume selects, and continues after a failure. It does nothing if the App is a job that has
+// finished (r.want.Ended), because its instances are then meant to stay stopped.
 func (r *run) resumeStopped(ctx context.Context, shouldResume func(*replica) bool) error {
 	var errs []error
 	for _, rep := range r.replicas {
@@ -83,7 +83,7 @@ func (r *run) resumeStopped(ctx context.Context, shouldResume func(*replica) boo
 }
 
 // startWithPorts is like startExisting, but also opens the instance's published ports as soon as it listens, because the instance or other services
-// may need those ports to become healthy. Until then, clients keep waiting.
+// may need those ports to become healthy. Until then, clients keep waiting. The ports of a cluster's member are not opened early.
 func (r *run) startWithPorts(ctx context.Context, target *health.Monitored, i *inventory.Instance,
 	minHealthy, timeout time.Duration,
 ) (*inventory.Instance, time.Time, error) {
@@ -98,17 +98,18 @@ func (r *run) startWithPorts(ctx context.Context, target *health.Monitored, i *i
 			r.reopenPorts(ctx, i)
 		}
 	}
+	// These hooks run after each health check. A pass proves that the instance listens; after a failure, look at its sockets.
 	target.OnPass = open
 	target.OnFail = func() {
-		if !isOpen && r.listensOnTargets(ctx, i) {
+		if !isOpen && r.listensOnPublishedPort(ctx, i) {
 			open()
 		}
 	}
 	return r.startExisting(ctx, target, i, minHealthy, timeout)
 }
 
-// listensOnTargets reports whether an instance listens on the target of any of its published ports.
-func (r *run) listensOnTargets(ctx context.Context, i *inventory.Instance) bool {
+// listensOnPublishedPort reports whether an instance listens on any port to which a published port of the host is forwarded.
+func (r *run) listensOnPublishedPort(ctx context.Context, i *inventory.Instance) bool {
 	ctx, stop := context.WithTimeout(ctx, retry.ShortCheckTimeout)
 	defer stop()
 	open, _ := sockets.Open(ctx, r.Incus, i.Name) // if the client may not read the sockets, the ports open when a health check passes
@@ -117,8 +118,8 @@ func (r *run) listensOnTargets(ctx context.Context, i *inventory.Instance) bool 
 	})
 }
 
-// startExisting starts or unfreezes instance i, and waits until target has passed its health checks for minHealthy. It returns the instance and the
-// time at which it became healthy.
+// startExisting starts or unfreezes instance i, and waits until it has passed its health checks for minHealthy. target says how to check i, and receives
+// its latest state in target.Seen. startExisting returns that state, and the time at which the instance became healthy.
 func (r *run) startExisting(ctx context.Context, target *health.Monitored, i *inventory.Instance,
 	minHealthy, timeout time.Duration,
 ) (*inventory.Instance, time.Time, error) {

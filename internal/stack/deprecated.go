@@ -20,7 +20,8 @@ import (
 // This file keeps stacks working that earlier versions of the provider created. Those versions are identified by their commit, such as 4a513180.
 //
 // Most of the file is about writable single-file mounts. Version 4a513180 copied such a file into each instance that mounts it, whereas it now lives
-// in a volume. An old stack stays as it is until its instances are next replaced, and each file then moves into its volume.
+// in a volume. An old stack stays as it is until its instances are next replaced, and each file then moves into its volume. The other functions
+// deal with file permissions, ~ and ${PWD}, which earlier versions also treated differently.
 
 // keepsFilesInInstances reports whether no existing service mounts one of the volumes for writable files, so that the stack may still keep those
 // files in its instances.
@@ -33,7 +34,7 @@ func (d *Draft) keepsFilesInInstances(existing Services) bool {
 // privateFileWarnings warns about files that other users can no longer read once the instances created by version 4a513180 are replaced.
 func (c Change) privateFileWarnings() (all app.Warnings) {
 	for _, s := range c.Services {
-		// FirstLevel is the way in which that version read the Compose files. Only a service that leaves this level is affected.
+		// A level is a version's way of reading Compose files, and FirstLevel is that of 4a513180. Only a service that leaves it now is affected.
 		if s.existing == nil || s.existing.level() > compose.FirstLevel || c.compatLevel == compose.FirstLevel {
 			continue
 		}
@@ -93,7 +94,8 @@ func (r reader) findMovedFiles(ctx context.Context) movedFiles {
 			continue
 		}
 
-		before := now.record.Config.load().App
+		before := now.record.Config.load().App // the service's configuration as it was last applied
+		// The service can write to a file that its user owns (ForUser).
 		writable := slices.DeleteFunc(slices.Clone(before.Files), func(f renderer.File) bool { return !f.ForUser || !compose.MayBeData(f.Path) })
 		if len(writable) == 0 {
 			continue
@@ -120,10 +122,12 @@ func (all *movedFiles) addCopy(s ServiceChange, v renderer.Volume, found *incus.
 	name, self := v.Common.Name(), s.Want.App.Name
 	m := cmp.Or(all.byVolume[name], &movedFile{pathByApp: map[string]string{}})
 	all.byVolume[name] = m
+	// A copy that could not be read counts as modified.
 	changed := func(f *incus.FoundFile, digest string) bool { return f == nil || !volume.Untouched(*f, digest) }
 	// An earlier copy remains the shared file, unless that copy is unmodified and this one is modified. renderer.OnlyFile is the shared file's path.
 	if len(m.pathByApp) > 0 && (!changed(found, pushed) || changed(m.sharedCopy, m.copiedDigests[renderer.OnlyFile])) {
 		m.pathByApp[self] = renderer.OnlyFile + "." + self
+		// Warn if this copy has changes that the shared file may lack.
 		if changed(found, pushed) && (found == nil || m.sharedCopy == nil || *found != *m.sharedCopy) {
 			all.warnings.Addf(volume.FileReplaced, "from now on, the services share %s. The version of service %s becomes the file %s of volume %s.",
 				v.Path, s.Name, m.pathByApp[self], name)
@@ -202,7 +206,7 @@ func pushedDigests(s ServiceChange, now *Service, before renderer.App, found map
 
 // withFormerPWD returns the project loaded with compose.Input.PWDOfFile if the existing stack depends on that former meaning of ${PWD}, and nil
 // otherwise. With the option, ${PWD} in an included or extended file is the folder of that file. now is the project loaded without the option, or nil
-// if that failed.
+// if that failed. The stack depends on the option if its files load only with it, or if a deployed service matches the files only with it.
 func withFormerPWD(ctx context.Context, in compose.Input, now *compose.Project, existing Services) *compose.Project {
 	if len(existing) == 0 || (now != nil && !now.NestsPWD) { // the stack is new, or the option makes no difference
 		return nil

@@ -53,6 +53,7 @@ func (c *forecaster) warnOfGates(ctx context.Context, services []rollout.Planned
 
 // gateWarnings lists the conditions that each service must meet for the update to succeed.
 func (c Change) gateWarnings(all []gatedService) app.Warnings {
+	// Only a service that gets a new instance has a gate text. A mere move to another node doesn't count as an update.
 	isUpdated := func(s gatedService) bool { return s.gate.Text != "" && !c.onlyChangesNodes(s.ServiceChange) }
 	if c.priorState == nil || !slices.ContainsFunc(all, isUpdated) {
 		return nil
@@ -88,7 +89,7 @@ func (c Change) weakGateWarnings(all []gatedService) app.Warnings {
 		risksData := c.replacesService(s.Name) && !c.onlyChangesNodes(s.ServiceChange) && c.canWriteData(s.ServiceChange, map[string]bool{})
 		// The gate is weak if it only proves that the process runs, or, with data at risk, only that a port is open.
 		isWeak := s.gate.Proof == compose.OnlyRuns || (s.gate.Proof == compose.OnlyPort && risksData)
-		if !isWeak || slices.ContainsFunc(all, s.failureBreaksPageOf) {
+		if !isWeak || slices.ContainsFunc(all, s.failureBreaksPageOf) { // a weak check does no harm if the check of some page would notice the failure
 			continue
 		}
 
@@ -125,7 +126,8 @@ func (s gatedService) suggestedCheck() string {
 // s, or an application whose database is s.
 func (s gatedService) failureBreaksPageOf(other gatedService) bool {
 	switch {
-	case !slices.ContainsFunc(other.pages, page.Page.IsAvailable): // a web server returns 400 and 404 even if its backend is broken
+	// A page that only returns an error such as 400 or 404 proves nothing, because a web server sends these even if its backend is broken.
+	case !slices.ContainsFunc(other.pages, page.Page.IsAvailable):
 		return false
 	// The page is that of s, or is served from the network namespace that s joins.
 	case other.Name == s.Name, other.Want.App.Name == s.Want.App.Container.Options.Network.JoinedInstance:

@@ -28,9 +28,9 @@ type Change struct {
 
 	priorState           *Prior       // nil for a new stack
 	isRestoredFromBackup bool         // all existing volumes were just restored from the backup
-	privateState         PrivateState // the private state, without the instances that the change abandons
-	// copiesToAbandon holds the instances on unavailable nodes that the change gives up.
-	// copiesToRetire holds the abandoned instances that it deletes.
+	privateState         PrivateState // Terraform's private state, without the instances that the change abandons
+	// A StrandedCopy is the stack's instances on one unavailable node. copiesToAbandon holds those that the change gives up, to replace them on other
+	// nodes. copiesToRetire holds those that were abandoned earlier, and that the change deletes.
 	copiesToAbandon, copiesToRetire []StrandedCopy
 }
 
@@ -69,7 +69,8 @@ func (s ServiceChange) PlannedVersion() string {
 	if s.keepsDetectedVersion() {
 		return s.currentVersion()
 	}
-	// With ReadsVersion, the version comes from the image instead of the configuration. For a moved tag, the latest build has already declared it.
+	// With ReadsVersion, the version comes from the image instead of the configuration, and so is normally unknown until the apply. But if the service
+	// is updated because its tag has moved to a new build, that build's version has already been read from the registry.
 	if ref, _ := version.ParseImage(s.Want.App.Image); s.Plan.ReadsVersion && s.movedTag != nil && image.FitsTag(ref, s.movedTag.Latest.Version) {
 		return s.movedTag.Latest.Version
 	}
@@ -79,7 +80,8 @@ func (s ServiceChange) PlannedVersion() string {
 	return s.Want.App.Version
 }
 
-// keepsDetectedVersion reports whether the service keeps a version that was read from its instance instead of from the configuration.
+// keepsDetectedVersion reports whether the service keeps a version that was read from its image (Tags.OwnVersion) instead of from the configuration.
+// That requires the same image, and either no new instance or one whose version is read from the image again.
 func (s ServiceChange) keepsDetectedVersion() bool {
 	i := s.observed().First()
 	readsItAgain := s.Plan.ReadsVersion && s.Plan.RestorePoint == ""
@@ -119,7 +121,7 @@ func (c Change) removedServices(now Services) []*Service {
 	return rest.Sorted()
 }
 
-// usesRestorePoint reports whether the change returns the stack to a restore point.
+// usesRestorePoint reports whether the change returns the stack to a restore point. That happens only in the apply in which restore_point changes.
 func (c Change) usesRestorePoint() bool {
 	return c.wasApplied() && c.RestorePoint != "" && c.RestorePoint != c.priorState.RestorePoint
 }
@@ -143,7 +145,7 @@ func (c Change) Repairs() bool {
 	return slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.Plan.Has(plan.Start) })
 }
 
-// CannotExpand reports whether the replicas of an existing service stay on their nodes.
+// KeepsNodes reports whether the replicas of an existing service stay on their nodes.
 func (s ServiceChange) KeepsNodes() bool {
 	return !slices.ContainsFunc(s.Plan.Tasks, func(t plan.Task) bool {
 		mayMove := t.Action == plan.Replace && t.Current.Node != t.Replica.Node

@@ -44,7 +44,7 @@ func (b appBuilder) withPlacement(imageOf func(compose.Service) compose.Image) (
 	return b, err
 }
 
-// hasOfflineNode reports whether any node of the cluster is offline. Incus then refuses to change a bridge.
+// hasOfflineNode reports whether any node of the cluster is offline. Incus then refuses to change a bridge, so changes to the stack's network must wait.
 func (b appBuilder) hasOfflineNode() bool { return b.cluster != nil && len(b.cluster.Offline()) > 0 }
 
 // shouldSpanCluster reports whether the stack's network reaches all nodes, which is the case unless `node` is set. If the user has just set `node`, the
@@ -87,7 +87,7 @@ func (b appBuilder) placementInput(imageOf func(compose.Service) compose.Image) 
 // placementOf describes one service for package placement.
 func (b appBuilder) placementOf(s compose.Service, image compose.Image) placement.Service {
 	p := placement.Service{Rules: s.Deploy.Rules, Name: s.Name, Replicas: s.App.Replicas, Ties: b.tiesOf(s, image), CurrentNodes: map[string]string{}}
-	p.Global = p.Global && b.spansCluster
+	p.Global = p.Global && b.spansCluster // a stack that is pinned to one node has no replica on the others
 	before := b.existingServices[s.App.Name]
 	if before == nil {
 		return p
@@ -101,8 +101,9 @@ func (b appBuilder) placementOf(s compose.Service, image compose.Image) placemen
 	p.CannotExpand = p.Global && b.hasOfflineNode() // no address could be allocated for another node
 	p.Rebalances = b.mayRebalance(s, before)
 
-	// A bound replica stays on its node even if the node is drained. A stopped service is bound because it starts no instance elsewhere. A service
-	// with ties moves together with the services it is tied to, unless it uses a folder or a device of its node.
+	// A bound replica stays on its node even if the user drains that node (drain_nodes). There are two cases:
+	//   - A service without ties is bound if it is stopped, because it then starts no instance elsewhere.
+	//   - A service with ties moves together with the services it is tied to. It is bound only if it uses a folder or a device of its node.
 	if len(p.Ties) == 0 {
 		p.IsNodeBound = b.Overrides[s.Name].Stopped
 	} else {
@@ -147,7 +148,8 @@ func (p *planner) warnOfManagers() {
 }
 
 // setReplicas sets the replicas of a service in want. Each replica gets its node, the fence (a profile that keeps its instance from starting if
-// the node is abandoned), and the names that abandoned instances still occupy.
+// the node is abandoned), and the names that abandoned instances still occupy. The stack abandons the instances on an offline node when it starts
+// their replacements elsewhere.
 func (b appBuilder) setReplicas(s compose.Service, want *plan.DesiredState) {
 	want.SharesSafely = s.Deploy.SharesSafely
 	if s.Deploy.Global && b.spansCluster {

@@ -64,7 +64,8 @@ func (c Change) neighboursOf(s ServiceChange, others []neighbour) (found plan.Ne
 	acceptsWrites := s.compose.Database || c.canWriteData(s, map[string]bool{})
 	hosts := s.compose.Hosts() // the host names that the service's configuration mentions
 	isMentioned := func(name string) bool { return hosts[strings.ToLower(name)] && !c.isOwnHostName(name) }
-	backends := s.compose.Backends()
+	backends := s.compose.Backends() // where the service may forward requests to, if it is a reverse proxy
+	// The service "names a database" if an environment variable has the address of a database outside the stack.
 	found.NamesDatabase = slices.ContainsFunc(app.DatabaseHosts(s.compose.App.Environment), func(host string) bool { return !c.isOwnHostName(host) })
 
 	for _, other := range others {
@@ -80,15 +81,16 @@ func (c Change) neighboursOf(s ServiceChange, others []neighbour) (found plan.Ne
 
 		stack := fmt.Sprintf("stack %q", other.stack)
 		found.Stacks = append(found.Stacks, stack)
-		if acceptsWrites {
+		if acceptsWrites { // the neighbour could write to this stack's data through the service
 			found.Clients = append(found.Clients, stack)
 			found.OfDatabase = s.compose.Database
 		}
-		if other.isDatabase || slices.ContainsFunc(names, isMentioned) {
+		if other.isDatabase || slices.ContainsFunc(names, isMentioned) { // the service could write to the neighbour's data
 			found.Stores = append(found.Stores, fmt.Sprintf("the data of %s in stack %q", other.service, other.stack))
 		}
 	}
 
+	// A service that keeps running while the others are updated also keeps its connections, through which clients can still write.
 	if acceptsWrites && s.Want.KeepsRunning && len(s.Want.App.Ports) > 0 {
 		found.Clients = append(found.Clients, "open connections to the ports of "+s.Name)
 	}

@@ -30,8 +30,8 @@ const (
 	Variable = "HOMELABOPS_LAUNCH"
 	// Key is the Incus configuration key that sets Variable.
 	Key = "environment." + Variable
-	// FenceVariable is set on an instance that its stack has abandoned on an offline node, in order to run elsewhere. The launcher then doesn't
-	// start the program, and waits until the instance is stopped.
+	// FenceVariable is set on an instance on an offline node when its stack has started a replacement elsewhere. If the node returns, the launcher
+	// then doesn't start the program, and waits until the instance is stopped.
 	FenceVariable = "HOMELABOPS_GIVEN_UP"
 	// MaxText is the maximum size in bytes that Linux allows for one argument, or for one environment variable including its name.
 	MaxText = 128<<10 - 1
@@ -54,12 +54,12 @@ type Settings struct {
 	// StopSignal is the signal that stops the program. It is set in two cases: with RestartOnFailure, so that an exit after this signal causes no
 	// restart, and for a service that joins another service's network and that Incus restarts, so that the launcher can restart it cleanly.
 	StopSignal string `json:"stop_signal,omitempty"`
-	// StopSeconds is how long the program may take to exit after StopSignal. It is set with Network.JoinedInstance.
+	// StopSeconds is how long the program may take to exit after StopSignal. It is set for a service that joins another service's network.
 	StopSeconds int `json:"stop_seconds,omitempty"`
 
-	// BridgeAddress is the server's address on the bridge that eth0 is attached to. It is set with Network.LAN.
+	// BridgeAddress is the server's address on the bridge that eth0 is attached to. It is set if the service also has an interface on the LAN.
 	BridgeAddress string `json:"bridge,omitempty"`
-	// ServerAddrs lists the server's own addresses, which the instance can reach only through the bridge. It is set with Network.LAN.
+	// ServerAddrs lists the server's own addresses, which the instance can reach only through the bridge. It is set in the same case.
 	ServerAddrs []string `json:"server,omitempty"`
 	// DockerDNS puts Docker's name server address 127.0.0.11 into /etc/resolv.conf. Releases up to commit bb7b1b59 used the bridge's address instead.
 	DockerDNS bool `json:"docker_dns,omitempty"`
@@ -70,14 +70,16 @@ type Settings struct {
 	AwaitsAddress bool `json:"awaits_address,omitempty"`
 	// AwaitsDevices makes the launcher wait for the devices that have the tag AwaitedKey.
 	AwaitsDevices bool `json:"awaits_devices,omitempty"`
-	// JoinCheck is the health check command that must pass before other services may join the network. It is set with LendsWhenHealthy.
+	// JoinCheck is the health check command that must pass before other services may join this service's network namespace. It is set if
+	// Network.Lends is LendsWhenHealthy.
 	JoinCheck []string `json:"check,omitempty"`
 
 	// HasWatcher starts the watcher, which runs the checks in the instance's Watch and trims its log. The next three fields configure the watcher.
 	HasWatcher bool `json:"watched,omitempty"`
 	// Healthcheck is the health check command from the Compose file. It may contain a secret, so it is stored here and not in a tag.
 	Healthcheck []string `json:"healthcheck,omitempty"`
-	// HaltSignal is the signal with which Incus stops the program. The watcher sends it to restart an unhealthy program.
+	// HaltSignal is the signal with which Incus stops the program. The watcher sends it to restart an unhealthy program, whereas StopSignal is for the
+	// launcher's main process.
 	HaltSignal string `json:"halt_signal,omitempty"`
 	// HidesReady keeps the watcher from reporting the instance to Incus as ready. `incus cluster restore` would mistake a ready instance for a
 	// stopped one, and fail to move it back.
@@ -139,8 +141,8 @@ const (
 	PostStart = "post_start"
 	PreStop   = "pre_stop"
 	Connect   = "connect" // tries a TCP connection to ADDRESS:PORT
-	// Drain waits up to the given number of seconds for the open requests of a HasWatcher instance to finish, and prints how many are left. Meanwhile,
-	// it makes clients close their keep-alive connections.
+	// Drain waits up to the given number of seconds for the instance's open requests to finish, and prints how many are left. Meanwhile,
+	// it makes clients close their keep-alive connections. It is for instances with Settings.HasWatcher.
 	Drain = "drain"
 )
 

@@ -12,7 +12,8 @@ import (
 )
 
 // This file contains the rules that compare one port of the new version with the baseline. A clear failure is a fault, which blocks the update. A
-// change that could be intended is only a doubt, which results in a warning.
+// change that could be intended is only a doubt, which results in a warning. before is the port's entry in the baseline, and after is the new version's
+// response. before.NeedsTCP and before.NeedsUDP mean that the configuration names the port and the old version listened on it.
 
 // checkPortOpen adds a fault if the new version has closed a port that it must keep open. It skips a TCP port whose page was requested, because
 // comparePage covers that case.
@@ -41,7 +42,7 @@ func (v *Verdict) comparePage(e Evidence, before, after page.Page) {
 		*list = append(*list, Finding{Port: after.Port, Text: text, IsClosed: isClosed, ErrorText: after.ErrorText})
 	}
 
-	// Don't blame the new version for a failure that may come from a backend that is down.
+	// If the service is a reverse proxy, a failure may come from a backend that is down. Record it as unjudged then, which doesn't block the update.
 	faults := &v.Faults
 	if after.MayBeOfBackend() && len(e.DownBackends) > 0 {
 		faults = &v.Unjudged

@@ -8,7 +8,8 @@ import (
 	"github.com/hashicorp/hcl/v2/hclwrite"
 )
 
-// This file renders the generated configuration as the text of main.tf.
+// This file renders the generated configuration as the text of main.tf. Each Compose project becomes a resource, with comments for the user: refusals
+// (why the project can't be deployed), TODOs and notes. project.Exposed holds the variables that look like secrets and are used in a mount path.
 
 const introduction = `# Read the comments, stop the projects with "docker compose stop", and run "terraform init" and "terraform apply".
 # The apply copies what import_from and adopt_folders name into volumes. The sources stay as they are, and get no new data.
@@ -70,7 +71,7 @@ func (c *configuration) summary() string {
 	return fmt.Sprintf("Projects: %d. Stacks: %d. Marked REFUSED: %d. Comments with TODO: %d.", len(c.resources), stacks, refused, todos)
 }
 
-// String returns the resource block with its comments. A rejected resource is commented out, so that the others can still be applied. The block is
+// String returns the resource block with its comments. A resource with refusals is commented out, so that the others can still be applied. The block is
 // omitted if the project only manages Docker, could not be read, or has a secret in a mount path.
 func (r *resource) String() string {
 	head := commentOut("--- "+r.input.Files[0]) + r.lines()

@@ -37,8 +37,8 @@ type volume struct {
 	restorePoints []string // the names of its restore points
 	pointImages   []string // fingerprints of the images that the restore points need, once per restore point
 	pointOwner    string   // the stack or App that the restore points belong to
-	seedOwner     string   // set if the volume as a whole, not a snapshot, is part of a cluster's restore point: that point's owner
-	originalName  string   // set for a spare, which holds another volume's snapshots after a restore: that volume's name
+	seedOwner     string   // set if the whole volume, not a snapshot, is part of a clustered App's restore point: that point's owner
+	originalName  string   // set for a spare, a volume that only keeps another volume's snapshots after a restore: that volume's name
 }
 
 // ownerOf returns the stack or App that a volume belongs to, or "" if the user has created the volume. A spare has no owner tags, so it belongs to
@@ -54,7 +54,7 @@ func (s serverState) ownerOf(v volume) string {
 	return cmp.Or(v.Config[app.KeyStack], v.Config[app.KeyApp], v.seedOwner)
 }
 
-// isDestroyed reports whether a stack or an App was destroyed.
+// isDestroyed reports whether a stack or an App is certainly gone. An offline node could hide its instances, and an apply could be creating them.
 func (s serverState) isDestroyed(owner string) bool {
 	return !s.hasOfflineNode && !s.hasInstances[owner] && !s.isLocked[owner]
 }

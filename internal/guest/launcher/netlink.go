@@ -103,6 +103,7 @@ func netlinkListEach(protocol int, kind uint16, request []byte, visit func(entry
 			if m.Header.Flags&unix.NLM_F_DUMP_INTR != 0 {
 				return unix.EINTR
 			}
+			// The list ends with a DONE or an ERROR message, whose body begins with 0 or the negated errno.
 			if m.Header.Type != unix.NLMSG_DONE && m.Header.Type != unix.NLMSG_ERROR {
 				visit(slices.Clone(m.Data))
 			} else if code := int32(binary.NativeEndian.Uint32(m.Data)); code != 0 {

@@ -20,8 +20,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/guest/launcher/nat"
 )
 
-// This file is the second job of the NAT cleaner, the copy of the launcher that runs on the server. It installs the firewall rules that the provider
-// requests through the instance's tags while an update has the instance's published ports out of service:
+// A copy of the launcher, the NAT cleaner, runs on the server alongside an instance. Its main job is cleanNAT. This file has its other job: to install the
+// firewall rules that the provider requests through the instance's tags while an update has the instance's published ports out of service:
 //   - A wait (launcher.Wait) makes clients retry instead of getting "connection refused".
 //   - A hold does the same for a port that a relay serves, that is, an Incus proxy device without NAT.
 //   - The rules for closed ports (launcher.ClosedPorts) admit only instances that are in their health gate.
@@ -89,7 +89,8 @@ func followInstance(folder string, ended <-chan struct{}) error {
 	}
 }
 
-// watchFolder returns a channel that receives a signal whenever a file in the folder is created or modified.
+// watchFolder returns a channel that receives a signal whenever a file in the folder is created or modified. It leaves the folder open, because closing
+// it would end the notifications.
 func watchFolder(folder string) (<-chan os.Signal, error) {
 	changes := make(chan os.Signal, 1)
 	signal.Notify(changes, unix.SIGIO)
@@ -205,7 +206,7 @@ func filtersBridges() bool {
 }
 
 // enableHairpin lets the bridge send a packet back out through the device that it came from. If bridges are filtered, an instance needs this to reach its
-// own published port. Incus enables it only when the port is opened.
+// own published port. Incus enables it only for an open port, not for a closed one.
 func enableHairpin(device string) error {
 	return os.WriteFile(filepath.Join("/sys/class/net", filepath.Base(device), "brport/hairpin_mode"), []byte("1"), 0)
 }

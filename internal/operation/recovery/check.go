@@ -21,6 +21,8 @@ import (
 
 // This file contains the checks for a Terraform plan: whether the group can be backed up, which data its backups would miss, and which backup the apply
 // will restore.
+//
+// A "cluster" here is an App whose instances replicate each other's data. j.clusterSource is set only for such an App.
 
 // notCoveredTitle is the title of warnings about data that backups don't include.
 const notCoveredTitle = "Not in the backup"
@@ -71,13 +73,13 @@ func (j *Job) previewRestore(ctx context.Context) []inventory.Problem {
 func (j *Job) previewVolumeRestore(ctx context.Context, s groupState) ([]inventory.Problem, error) {
 	id := j.restorePointBackupID()
 	switch _, agentErr := j.agents.On(anyNode); { // without a running agent, the repository can't be read
-	case j.Restore == None && !s.isServing && len(s.missingVolumes) > 0:
+	case j.Restore == None && !s.isServing && len(s.missingVolumes) > 0: // the user has asked to start without data
 		return []inventory.Problem{s.emptyStartWarning()}, nil
-	case agentErr != nil && id != "":
+	case agentErr != nil && id != "": // restore_point names a backup, which only the apply can look up
 		return []inventory.Problem{deferredLookupWarning(id)}, nil
-	case agentErr != nil && j.RequestsRestore() && s.reasonNotToRestore() == "":
+	case agentErr != nil && j.RequestsRestore() && s.reasonNotToRestore() == "": // the same for backup.restore
 		return []inventory.Problem{deferredLookupWarning(j.Restore)}, nil
-	case agentErr != nil:
+	case agentErr != nil: // no restore is requested, or none is possible
 		return nil, nil
 	case id != "": // restore_point names a backup
 		opened, err := j.openReturnTarget(ctx, id)
@@ -118,6 +120,7 @@ func (j *Job) coverageProblems(ctx context.Context) ([]inventory.Problem, error)
 	}
 
 	nameConflict := j.checkNameConflict(project, j.owner(), first.App.Owner)
+	// checkArchive rejects a copy of a database that would write to the original's log archive.
 	rejection := cmp.Or(j.checkArchive(), nameConflict)
 	if class, _ := plan.ClassOf(kind, first.App); class.AllowsRolling() { // the App's instances form a cluster
 		rejection = cmp.Or(j.checkCluster(), rejection)
@@ -161,7 +164,7 @@ func (j *Job) poolProblems(ctx context.Context, project inventory.Project) ([]in
 	host, _ := j.Engine.ToolboxHostFor(ctx, j.Wants) // the rollout reports this error
 	var used []string
 	for _, v := range j.live.Volumes {
-		if !j.ownsVolume(v.Identity()) || !j.Excludes(v.Config[app.KeyVolume]) {
+		if !j.ownsVolume(v.Identity()) || !j.Excludes(v.Config[app.KeyVolume]) { // exclusions apply only to the group's own volumes, not an upstream's
 			used = append(used, v.Pool)
 		}
 	}
@@ -239,7 +242,8 @@ func (j *Job) uncoveredDataWarnings(project inventory.Project) []inventory.Probl
 	allUpstreams := j.Wants[0].App.Named()
 	for _, raw := range project.OfApp(allUpstreams...) {
 		a, name := j.Wants[0].App, raw.Config[app.KeyApp]
-		mayRestore := a.Owner == "" && j.clusterSource == nil // not a stack's service, and not a cluster, whose restore doesn't need the data of upstreams
+		// The advice doesn't fit a stack's service (a.Owner is set), or a cluster, whose restore doesn't need the data of upstreams.
+		mayRestore := a.Owner == "" && j.clusterSource == nil
 		if mayRestore && !a.Restore[name] && app.HasDataDisk(raw.Devices) && app.BackupOf(raw.Config).To == "" {
 			outside = append(outside, fmt.Sprintf("the data of upstream App %q (set restore = true)", name))
 		}

@@ -18,6 +18,8 @@ import (
 // backed up at the same instant as the volumes anyway, so a folder is restored even if the volumes have survived.
 //
 // There are three steps: chooseFolders decides what to restore, fetchFolders downloads the files, and publishFolders moves them into place.
+//
+// A variable named source is a folder's path on the server. A folder is "vacant" if it is missing, is empty, or holds an unfinished restore.
 
 // folderRestore lists the folders that one apply restores.
 type folderRestore struct {
@@ -35,6 +37,8 @@ func (j *Job) chooseFolders(ctx context.Context, s groupState, opened *openedBac
 		r, err = j.compareFolders(ctx, s, opened, vacant)
 	}
 
+	// If the comparison with the backup fails, the group may still start with a warning, provided that nothing suggests a loss of data: no volume is
+	// restored, no folder is vacant, and the user isn't asking for a recovery.
 	mayStartWithoutComparison := opened == nil && !s.requiresFolderComparison(len(vacant) > 0)
 	if err != nil && mayStartWithoutComparison && errors.As(err, new(lookupError)) {
 		j.warn(folderNotRestored, "its folders stay as they are, and were not compared with a backup: %s.", err)
@@ -75,7 +79,7 @@ func (j *Job) compareFolders(ctx context.Context, s groupState, opened *openedBa
 		return selected, nil
 	}
 
-	if slices.Contains(vacant, j.SharedFolder) { // the stack's folder in shared storage is empty, so check that the backup has its volumes there
+	if slices.Contains(vacant, j.SharedFolder) { // the stack's folder in shared storage needs a restore, so the backup must have the same volumes in it
 		if err := checkStorageMatches(opened, nil, j.sharedVolumeKeys()); err != nil {
 			return selected, err
 		}
@@ -176,7 +180,7 @@ func (j *Job) selectBackupForFolders(ctx context.Context, s groupState) (*opened
 	}
 
 	hasOwnData := len(s.dataVolumes) > 0
-	s.dataVolumes = nil
+	s.dataVolumes = nil // s is a copy
 	chosen, err := s.choose(c)
 	if chosen == nil {
 		return nil, err
@@ -219,7 +223,7 @@ func (j *Job) isVacant(ctx context.Context, source string) (vacant bool, err err
 	return vacant, err
 }
 
-// transfer returns t with a folder of this backup as its source.
+// transfer returns t, set up to read the given folder of this backup.
 func (opened *openedBackup) transfer(t backup.Transfer, folder backup.Folder) backup.Transfer {
 	t.ID = opened.snapshot.ID
 	t.From = opened.snapshot.Owner

@@ -28,7 +28,7 @@ func (s Sandbox) Check(ctx context.Context) ([]inventory.Problem, error) {
 // problems returns the errors and warnings of Check. A trial is one run or check of the sandbox.
 func (t *trial) problems(ctx context.Context) []inventory.Problem {
 	var offline []string
-	if nodes, err := fleet.Read(ctx, t.Engine.Incus); err == nil {
+	if nodes, err := fleet.Read(ctx, t.Engine.Incus); err == nil { // if the nodes can't be read, none counts as offline
 		offline = nodes.Offline()
 	}
 	all := t.validationErrors(offline)
@@ -66,7 +66,7 @@ func (t *trial) validationErrors(offlineNodes []string) (all []inventory.Problem
 		reject("it is on several nodes")
 	}
 	if kind, err := t.Engine.Types.Get(a.Type); err == nil && !a.Alone {
-		if class, _ := plan.ClassOf(kind, a); class.AllowsRolling() { // old and new instances run together in an update, as the members of a cluster do
+		if class, _ := plan.ClassOf(kind, a); class.AllowsRolling() { // only Apps whose instances form a cluster allow it
 			reject("its instances form a cluster")
 		}
 		for _, spec := range kind.Type().Upstreams {
@@ -75,15 +75,16 @@ func (t *trial) validationErrors(offlineNodes []string) (all []inventory.Problem
 			}
 		}
 	}
-	// A volume with Existing set is managed by the user, not by the provider.
+	// A volume with Existing set is managed by the user, and is not copied. The sandbox could only mount it read-only, which is accepted for a shared
+	// volume and for a stack's service.
 	if at := slices.IndexFunc(a.Volumes, func(v renderer.Volume) bool { return v.Existing != "" && !v.Shared }); at >= 0 && !a.IsService() {
 		reject("the provider doesn't copy the existing volume %s", a.Volumes[at].Existing)
 	}
 	return all
 }
 
-// memoryProblems warns if the server has less free memory than the live instances use, and then sets t.mayLackMemory. This is not an error, because both
-// figures include caches.
+// memoryProblems warns if the server has less free memory than the live instances use, and then sets t.mayLackMemory. It only warns, because the
+// measured usage includes caches, which the kernel can free. If the server's memory can't be read, there is no warning.
 func (t *trial) memoryProblems(ctx context.Context) []inventory.Problem {
 	var used int64
 	isCopied := func(raw incus.Instance) bool { return t.sandboxNames[raw.Config[app.KeyApp]] != "" && raw.State != nil }

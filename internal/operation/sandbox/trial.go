@@ -144,6 +144,7 @@ func (t *trial) request(want plan.Request, host toolbox.Host) plan.Request {
 
 	sandboxed.Watch.Timing = want.Watch.Timing
 	sandboxed.Start.IsSandboxed = true
+	// The copy has no published ports and no backends, so take from the live request whether the App is a proxy, and which ports it names.
 	sandboxed.Page.Proxy = want.Proxy()
 	sandboxed.Page.Named = want.ConfiguredPorts()
 	// The page check compares the App's web pages with the live App's. No reverse proxy has a host name for the sandbox, so use the live host name.
@@ -153,7 +154,8 @@ func (t *trial) request(want plan.Request, host toolbox.Host) plan.Request {
 
 	sandboxed.SharesSafely = want.SharesSafely
 	sandboxed.Rollout.Rehearse = false
-	// An update watches the new instance for the settle time after its promotion. The sandbox is a creation, which doesn't, so extend its health gate.
+	// An update keeps watching a new instance for SettleTime after its promotion. The sandbox's Apps are created, not updated, and a creation skips that
+	// step. To watch them for as long, add SettleTime to the health gate.
 	sandboxed.Rollout.MinHealthyTime += sandboxed.Rollout.SettleTime
 	sandboxed.Rollout.HealthyDeadline += sandboxed.Rollout.SettleTime
 
@@ -203,7 +205,7 @@ func (t *trial) mount(live renderer.App, a *renderer.App, host toolbox.Host) {
 	maps.Copy(a.Devices, live.Devices)
 
 	for _, v := range live.Volumes {
-		// Mount a volume that the provider doesn't manage as a plain device, so that the rollout takes no snapshot of it.
+		// Mount a volume that the provider doesn't manage as a plain device, so that the rollout takes no snapshot of it. seal makes it read-only below.
 		if v.Existing != "" {
 			pool := cmp.Or(v.Pool, host.Root()["pool"])
 			host.Devices[v.Name] = map[string]string{"type": "disk", "pool": pool, "source": v.Source(v.Existing), "path": v.Path}
@@ -226,7 +228,8 @@ func (t *trial) mount(live renderer.App, a *renderer.App, host toolbox.Host) {
 	}
 }
 
-// replaceShares replaces each network share for which ReplaceHostPath returns a device with that device.
+// replaceShares mounts a device instead of each network share that is part of the backup, if ReplaceHostPath has one, such as a folder that a drill has
+// restored. The other shares stay.
 func (t *trial) replaceShares(a *renderer.App) {
 	var live []launcher.Share
 	for _, share := range a.Container.Options.Shares {
@@ -240,7 +243,7 @@ func (t *trial) replaceShares(a *renderer.App) {
 		}
 
 		a.Devices["for-"+renderer.Tmpfs{Path: share.Path}.DeviceName()] = device
-		// Each share has a tmpfs as its mount point, whose path the device needs now.
+		// A share is mounted on top of a tmpfs. Remove that tmpfs, because the device now takes its path.
 		a.Tmpfs = slices.DeleteFunc(slices.Clone(a.Tmpfs), func(tmpfs renderer.Tmpfs) bool { return tmpfs.Path == share.Path })
 	}
 	a.Container.Options.Shares = live

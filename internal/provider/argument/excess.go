@@ -77,7 +77,7 @@ type resourceUsage struct {
 func measure(resource map[string]tftypes.Value) resourceUsage {
 	var total resourceUsage
 
-	// measureEnvironment records the largest variable in e, and returns the size of all variables.
+	// measureEnvironment records the largest variable of an environment in total, and returns the size of all variables.
 	measureEnvironment := func(argument string, environment tftypes.Value) int {
 		for name, value := range entriesOf(environment) {
 			if size := len(name) + len("=") + len(textOf(value)); size > total.largestVariable.size {

@@ -37,7 +37,7 @@ func NewResource() resource.Resource {
 // ModifyPlan implements resource.ResourceWithModifyPlan. Besides changes to the arguments, it plans the repair of an agent that is stopped, missing
 // or outdated.
 func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
-	if r.PlanName(ctx, req, resp); resp.Diagnostics.HasError() {
+	if r.PlanName(ctx, req, resp); resp.Diagnostics.HasError() { // rejects a plan that destroys a name that another resource uses
 		return
 	}
 	if req.Plan.Raw.IsNull() {
@@ -56,7 +56,9 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 	onlyRepairs := !next.Status.IsUnknown() // no argument changes, but the agent is not running as it should
 	next.Status = types.StringValue(install.Running)
 	next.Instances = types.ListUnknown(types.StringType)
-	if onlyRepairs || !req.Config.Raw.IsFullyKnown() { // the apply may find that nothing changes
+	// Leave the status unknown for a repair, because Update lets a repair fail. Do the same while an argument is unknown: it may turn out to be
+	// unchanged, which leaves a repair or nothing at all.
+	if onlyRepairs || !req.Config.Raw.IsFullyKnown() {
 		next.Status = types.StringUnknown()
 	}
 	if onlyRepairs { // report errors as warnings, so that they don't block other resources
@@ -76,7 +78,8 @@ func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp 
 
 	r.Resource.Update(ctx, req, resp)
 	diags := resp.Diagnostics
-	onlyRepairs := next.Status.IsUnknown() // ModifyPlan leaves the status unknown for a repair
+	// Terraform calls ModifyPlan again during the apply, when all arguments are known. That call leaves the status unknown only for a repair.
+	onlyRepairs := next.Status.IsUnknown()
 	if !onlyRepairs || !diags.HasError() || ctx.Err() != nil {
 		return
 	}

@@ -71,6 +71,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 // ModifyPlan implements resource.ResourceWithModifyPlan. Besides changes to the arguments, it plans the repair of an agent that is stopped, missing
 // or outdated.
 func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
+	// PlanName rejects a plan that destroys a name that another resource uses. A null plan is a deletion, which needs nothing else.
 	if r.PlanName(ctx, req, resp); resp.Diagnostics.HasError() || req.Plan.Raw.IsNull() {
 		return
 	}

@@ -17,7 +17,8 @@ import (
 )
 
 // This file checks, after a new instance has started, whether it created an empty database although it should have found existing data. The evidence is
-// the modification time of marker files that the database software writes only when it initializes a database.
+// the modification time of marker files: the database software writes its initMarkers only when it initializes a database, and its copyMarkers show
+// that the data was copied from another server.
 
 // ErrInitialized means that an instance has created an empty database instead of opening the existing one.
 var ErrInitialized = errors.New("has initialized a new, empty database")
@@ -40,7 +41,7 @@ type Server interface {
 // Check returns ErrInitialized if the new instance has initialized a database although there is existing data: either an older database in another
 // folder of its mounts, or the database of the old instance.
 func (s NewInstance) Check(ctx context.Context, server Server) error {
-	d := Of(envOf(s.New, s.ImageEnv))
+	d := Of(envOf(s.New, s.ImageEnv)) // the database software and its data folder, as recognized from the environment variables
 	mayBeEmpty := slices.ContainsFunc(s.MayBeEmptyAt, func(at string) bool { return app.PathsOverlap(at, d.Folder) })
 	if d.Software == "" || mayBeEmpty {
 		return nil
@@ -122,7 +123,7 @@ func (s NewInstance) service() string { return s.New.Config[app.KeyService] }
 func (s NewInstance) hadDatabase(d Database, oldEnv map[string]string) bool {
 	oldMounts, newMounts := dataMounts(s.Old), dataMounts(s.New)
 	old := Of(oldEnv)
-	oldSource := oldMounts[containingMount(oldMounts, old.Folder)]
+	oldSource := oldMounts[containingMount(oldMounts, old.Folder)] // the volume or host folder with the data; "" if the data is on neither
 	if old.Software != d.Software || oldSource == "" {
 		return false
 	}
@@ -130,13 +131,14 @@ func (s NewInstance) hadDatabase(d Database, oldEnv map[string]string) bool {
 		return true
 	}
 
-	// Refusal, called without an accepted version, reports whether the major version has changed. The apply gets this far only if the user has accepted
-	// that, so a new database is expected. Some images convert the old data into it.
+	// Refusal, called without an accepted version, returns a text if the major version has changed. The apply gets this far only if the user has
+	// accepted that change, so a new database is expected. Some images convert the old data into the new database.
 	if version.DatabaseOf(oldEnv).Refusal(version.DatabaseOf(envOf(s.New, s.ImageEnv)), "", "") != "" {
 		return false
 	}
 
-	// Only a service has the start_empty setting. For a standalone App, mounting a different volume is the way to ask for an empty database.
+	// The old database is expected, with one exception: a standalone App now mounts a different volume at the data folder. That is how such an App
+	// asks for an empty database, because only a service has the start_empty setting.
 	newSource := newMounts[containingMount(newMounts, d.Folder)]
 	return s.service() != "" || newSource == "" || newSource == oldSource
 }

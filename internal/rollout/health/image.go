@@ -14,7 +14,8 @@ import (
 )
 
 // This file derives a health check from an image, for Apps that configure none: the image's HEALTHCHECK command, or else a TCP probe of its first
-// exposed port. That port is only a guess. An instance that was promoted although it never listened on it is exempt from the probe.
+// exposed port. That port is only a guess, because the software may not use it. An instance that has been promoted without ever listening on the port is
+// exempt from the probe from then on (isExemptFromGuess).
 
 const (
 	// imageTimeout is Docker's default for the timeout of a HEALTHCHECK.
@@ -98,7 +99,8 @@ func ExposedPorts(i *inventory.Instance) []int {
 	return c.Ports
 }
 
-// hasNoCheck reports whether an instance has no effective health check: neither the App nor the image provides one, or a guessed port was given up.
+// hasNoCheck reports whether an instance has no effective health check: neither the App nor the image provides one, or the instance is exempt
+// from the probe of its guessed port.
 func hasNoCheck(kind renderer.Renderer, a renderer.App, i *inventory.Instance) bool {
 	return isExemptFromGuess(kind, a, i) || (takesCheckFromImage(kind, a) && storedImageCheck(kind, a, i).asHealth() == nil)
 }
@@ -114,7 +116,8 @@ func Probe(ctx context.Context, prober renderer.Prober, kind renderer.Renderer, 
 	return probeTarget(ctx, prober, kind, a, i, TargetOf(i))
 }
 
-// checkTimeout returns the timeout of one check: appTimeout if the user has set it, otherwise the image's timeout, with appTimeout as the default.
+// checkTimeout returns the timeout of one check. appTimeout is either the user's setting, which takes precedence over the image's timeout, or a default,
+// which applies only if the image has none.
 func checkTimeout(kind renderer.Renderer, a renderer.App, i *inventory.Instance, appTimeout time.Duration) time.Duration {
 	if a.HealthTimeoutSet {
 		return appTimeout

@@ -20,7 +20,8 @@ import (
 // that implement renderer.Recoverer, which need all their instances running to recover from a complete outage.
 //
 // Want.Prior.Generations has an entry for each replica in Terraform's state, and so shows which replicas have existed. The action plan.Skip means that a
-// replica's node is offline.
+// replica's node is offline, and Seen.Hidden names the instances on offline nodes that may be members. Plan.Forming means that the apply forms a
+// new cluster, so there is nothing to repair.
 
 // downMembers returns a description of each member that is stopped or deleted. It returns nil unless the App type is a renderer.Recoverer.
 func (m *Cluster) downMembers() (all []string) {
@@ -122,6 +123,7 @@ func (m *Cluster) ForgetDeleted(ctx context.Context) (key string, err error) {
 		if slices.ContainsFunc(m.Plan.Tasks, func(t plan.Task) bool { return t.Replica.Key == key }) {
 			continue
 		}
+		// The instance is gone, so reconstruct its name, by which the member is removed.
 		const isSingleReplica = false
 		deleted := &inventory.Instance{Name: app.InstanceName(m.Want.App.Name, isSingleReplica, key, generationsInState[key])}
 		if err := m.removeFromCluster(ctx, key, deleted); err != nil {

@@ -19,7 +19,8 @@ func (c PlannedChange) sharingProblems(planned []plannedInstance) []inventory.Pr
 	// Collect the nodes that have an old or a new instance during the rollout.
 	nodes, unplaced := map[string]bool{}, 0
 	for _, t := range c.Plan.Tasks {
-		// A recreate update detaches the volumes from the old instance before it creates the new one.
+		// An App of class ExclusiveHolder is updated by recreate, which detaches the volumes from the old instance before it creates the new one. With
+		// a single replica, the old node therefore doesn't count.
 		recreatesOnlyReplica := len(c.Plan.Tasks) == 1 && c.Plan.Class == app.ExclusiveHolder
 		if t.Current != nil && !recreatesOnlyReplica {
 			nodes[t.Current.Node] = true
@@ -33,7 +34,7 @@ func (c PlannedChange) sharingProblems(planned []plannedInstance) []inventory.Pr
 		}
 	}
 	online := slices.DeleteFunc(c.Site.AllowedNodes(c.Want.Group), func(n fleet.Node) bool { return !n.Online() })
-	for _, node := range online { // new replicas are spread over the nodes
+	for _, node := range online { // assume that each instance without a node goes to a node that is not in use yet
 		if !nodes[node.Name] && unplaced > 0 {
 			nodes[node.Name], unplaced = true, unplaced-1
 		}

@@ -12,7 +12,7 @@ import (
 )
 
 // This file inspects and creates paths on the host. Where possible, it uses ID-mapped mounts (the option "shift" of a disk device), with which files
-// have the same owners in the container as on the host.
+// have the same owners in the container as on the host. A parameter named source is a path on the host, as in the disk device that mounts it.
 
 // ErrMissing means that a path doesn't exist on the host.
 var ErrMissing = errors.New("it does not exist on the server")
@@ -31,7 +31,7 @@ type Path struct {
 type FileSystem struct {
 	mount.Point
 	CanIDMap bool   // the file system supports ID-mapped mounts
-	Denied   string // set only if CanIDMap is false: launcher.Unreadable, launcher.Unwritable, or empty for full access
+	Denied   string // what the toolbox may not do without ID mapping: launcher.Unreadable, launcher.Unwritable, or empty
 }
 
 // IsEmpty reports whether a host path is a folder that contains no files, including in its subfolders.
@@ -60,7 +60,7 @@ func (t *Toolbox) IsEmpty(ctx context.Context, source string) (bool, error) {
 
 // Inspect finds out whether a host path is a folder, and which file systems it consists of. It returns ErrMissing if the path doesn't exist.
 func (t *Toolbox) Inspect(ctx context.Context, source string) (Path, error) {
-	// Incus allows a recursive mount only for a folder, so its error identifies a file.
+	// Incus allows a recursive mount only for a folder. If it refuses for that reason, source is a file, and is mounted again without the option.
 	mountPath, err := t.Mount(ctx, map[string]string{"source": source, "recursive": "true"})
 	found := Path{IsFolder: err == nil}
 	if errorContains(err, "recursive option is only supported") {
@@ -90,8 +90,8 @@ func (t *Toolbox) Inspect(ctx context.Context, source string) (Path, error) {
 	return found, err
 }
 
-// canIDMap reports whether a file system type supports ID-mapped mounts. That depends on the kernel, the driver and the project, so it finds out by
-// mounting source.
+// canIDMap reports whether a file system type supports ID-mapped mounts. That depends on the kernel, the driver and the project, so canIDMap tries to
+// mount source, once for each type.
 func (t *Toolbox) canIDMap(ctx context.Context, fsType, source string) (bool, error) {
 	if _, tried := t.idMapSupport[fsType]; !tried {
 		_, err := t.Mount(ctx, map[string]string{"source": source, "shift": "true", "readonly": "true"})

@@ -11,7 +11,7 @@ import (
 // This file connects the Router to package publish, which routes the host ports in the argument `ports` to instances. That package uses NAT where
 // possible, and otherwise a relay: a process on the host that forwards connections, and cuts them when it is removed.
 
-// published is the App's published ports, as one of the addresses that a Router switches between instances.
+// published adapts the App's published ports to the interface through which a Router switches each of the App's addresses between instances.
 type published struct{ *publish.Publisher }
 
 func (p published) point(ctx context.Context, from, to *inventory.Instance) error {
@@ -61,7 +61,7 @@ func (r *Router) ClosePorts(ctx context.Context) error { return r.route.Ports.Cl
 // ClosePortsAtOnce is like ClosePorts, but also cuts the open connections that go through relays.
 func (r *Router) ClosePortsAtOnce(ctx context.Context) error { return r.route.Ports.CloseAtOnce(ctx) }
 
-// CloseRelays removes the relays that ClosePorts or Vacate has left on an instance. Call it after their connections have had time to finish.
+// CloseRelays removes the relays that ClosePorts or ReleaseOrClosePorts has left on an instance. Call it after their connections have had time to finish.
 func (r *Router) CloseRelays(ctx context.Context, i *inventory.Instance) error {
 	return r.route.Ports.CloseRelays(ctx, i.Name)
 }
@@ -91,7 +91,7 @@ func (r *Router) ReleaseOrClosePorts(ctx context.Context, i *inventory.Instance)
 // RevokePorts takes the published ports from an instance that is being rolled back. If no other instance of its node can take them, they are closed only
 // if stopsFirst is set, which means that the instance stops before the old instance is started again.
 //
-// Retract returns only temporary errors. Other errors become a warning, because the rollback must continue.
+// RevokePorts returns only temporary errors. Other errors become a warning, because the rollback must continue.
 func (r *Router) RevokePorts(ctx context.Context, i *inventory.Instance, stopsFirst bool) error {
 	err := r.route.Ports.RevokeForRollback(ctx, i, stopsFirst)
 	if err == nil || retry.Temporary(err) {

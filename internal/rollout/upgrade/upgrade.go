@@ -49,7 +49,7 @@ type Upgrade struct {
 	hasRequestedStop bool               // an old instance may have been asked to stop
 }
 
-// Begin checks that the planned upgrade is possible, and finds the writer. It changes nothing.
+// Begin checks that the planned upgrade is possible, and finds the writer. It changes nothing. a.Cluster is the database's cluster, not that of Incus.
 func (a *App) Begin(ctx context.Context) (*Upgrade, error) {
 	if a.Plan.Order == plan.Members { // the replicas form a cluster, which must be in a state in which it can safely take a new member
 		const noInstanceYet = ""
@@ -62,7 +62,8 @@ func (a *App) Begin(ctx context.Context) (*Upgrade, error) {
 		return nil, err
 	}
 
-	// Render the writer's configuration in a form that rejects clients. AppOf applies its per-replica overrides, so they are dropped afterwards.
+	// Render the writer's configuration in a form that rejects clients. AppOf has merged the replica's overrides into it, so clear Overrides to keep
+	// Render from applying them again.
 	withoutClients := a.Want.DesiredState
 	withoutClients.App, withoutClients.Overrides = a.Upgrader.WithoutClients(withoutClients.AppOf(writer.Replica)), nil
 	rendered, err := plan.Render(a.Type, withoutClients)
@@ -122,11 +123,11 @@ func (u *Upgrade) prepare(ctx context.Context) error {
 	return u.createHelper(ctx)
 }
 
-// keepVolumesAttached makes a suspension leave the volumes of an instance as they are.
+// keepVolumesAttached is the zero value of the argument with which Suspend detaches volumes. It leaves the volumes of an instance as they are.
 var keepVolumesAttached instance.Volumes
 
-// stopStandbys stops all replicas except the writer, so that none of them is promoted while the writer is stopped. It also suspends them, which
-// keeps them from starting again, even after a reboot.
+// stopStandbys stops all replicas except the writer, so that the database can't fail over to one of them while the writer is stopped. It also
+// suspends them, which keeps them from starting again, even after a reboot.
 func (u *Upgrade) stopStandbys(ctx context.Context) error {
 	if err := u.checkStillWriter(ctx); err != nil {
 		return err
@@ -140,6 +141,7 @@ func (u *Upgrade) stopStandbys(ctx context.Context) error {
 	var group errgroup.Group // no context: even if one stop fails, the others must finish before the rollback
 	for _, t := range u.standbys {
 		group.Go(func() error {
+			// Record the stop first, because Incus completes it even if this apply is killed.
 			if err := a.tagStopping(ctx, t.Current, "true"); err != nil {
 				return err
 			}

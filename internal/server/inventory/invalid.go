@@ -62,7 +62,7 @@ func (a *App) restoreTags(prior App) {
 		return isKnown && identity.App == previous.App && identity.Replica == previous.Replica && identity.Generation == previous.Generation
 	}
 
-	// Include the instances that were created for this App, but whose tag now names another App.
+	// Include the strays: instances that were created for this App, but whose tag now names another App. Their names no longer count as taken by others.
 	instances := a.Instances()
 	for _, i := range a.strays {
 		if isSameInstance(i) {
@@ -111,9 +111,9 @@ func (i *Instance) restoreTags(previous app.Tags) {
 	restore(app.KeyReplica, &i.Tags.Replica, previous.Replica)
 	i.Tags.Generation = previous.Generation
 
-	// Restore the App type only if the configuration hash and the term (the number of the lock under which the instance was created) are unchanged.
-	// Otherwise, another resource may have created the instance. A hash in the old storage format 0 counts as unchanged, because previous may hold
-	// its converted form.
+	// Another resource may have created an instance with the same name and another App type. So restore the type only if two further tags show that
+	// this is the same instance: the configuration hash (Spec), and the number of the lock under which it was created (Term). A hash from an earlier
+	// release (Format0Hash) can't be compared, because previous may hold the same hash in the current format, so it counts as unchanged.
 	sameSpec := i.Tags.Spec == previous.Spec || strings.HasPrefix(i.Tags.Spec, app.Format0Hash)
 	if sameSpec && i.Tags.Term == previous.Term && previous.Term != 0 {
 		restore(app.KeyType, &i.Tags.Type, previous.Type)
@@ -121,7 +121,7 @@ func (i *Instance) restoreTags(previous app.Tags) {
 
 	// A different hash may be legitimate, so only a malformed one is restored.
 	if hashPattern.MatchString(previous.Spec) && !hashPattern.MatchString(i.Tags.Spec) {
-		i.Tags.Spec = strings.TrimPrefix(i.Tags.Spec, app.Format0Hash) // report the value as the server shows it
+		i.Tags.Spec = strings.TrimPrefix(i.Tags.Spec, app.Format0Hash) // the prefix was added when the tag was parsed; report the stored value
 		restore(app.KeySpec, &i.Tags.Spec, previous.Spec)
 	}
 

@@ -82,8 +82,8 @@ func (p Project) OfOwner(owner string) []incus.Instance {
 	return p.Where(func(raw incus.Instance) bool { return owner != "" && app.StackOf(raw.Config) == owner })
 }
 
-// OfGroup returns the instances that share their restore points. name is the name of either a stack or an App, in which case the result
-// includes the upstream Apps whose data that App restores.
+// OfGroup returns the instances that share the restore points of the named stack or App. For a stack, these are its own instances. For an App, they
+// also include the instances of the Apps that it depends on with restore = true.
 func (p Project) OfGroup(name string) []incus.Instance {
 	apps := []string{name}
 	for _, raw := range p.OfApp(name) {
@@ -99,7 +99,7 @@ func (p Project) DownWorkloads(instances []incus.Instance, since time.Time) (nam
 	for _, member := range instances {
 		serves := func(current incus.Instance) bool {
 			isSame := current.Config[app.KeyApp] == member.Config[app.KeyApp] && current.Config[app.KeyReplica] == member.Config[app.KeyReplica]
-			// app.KeyRestartsOff is set while an instance is being stopped, or until its rollout is committed.
+			// Automatic restarts are off while an instance is being stopped, and until its rollout is committed. It doesn't count in either case.
 			isCommitted := current.Config[app.KeyPhase] == string(app.Active) && current.Config[app.KeyRestartsOff] == ""
 			return isSame && isCommitted && current.Running() && !current.LastUsedAt.After(since)
 		}

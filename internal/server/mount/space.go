@@ -59,7 +59,7 @@ func ReadSpaces(ctx context.Context, server Incus, instance string, paths []stri
 			continue
 		}
 
-		// Leave out a mount that may not be read. After any other error, the zero Space shows that the file system did not respond.
+		// Leave out a mount if permission is denied. After any other error, the zero Space shows that the file system did not respond.
 		if space, err := measure(container, e); !errors.Is(err, fs.ErrPermission) {
 			all[requested[top]][strings.TrimPrefix(e.mountPoint, top)] = space
 		}
@@ -70,6 +70,7 @@ func ReadSpaces(ctx context.Context, server Incus, instance string, paths []stri
 // isMeasurable reports whether a mount is writable and safe to measure. Accessing an autofs mount point would trigger a mount.
 func (e entry) isMeasurable() bool { return !e.isReadOnly && e.fsType != "autofs" }
 
+// measure returns the usage of one mount: that of its Btrfs quota if it has one, and otherwise that of its file system.
 func measure(container *incus.InstanceFiles, e entry) (Space, error) {
 	if used, limit := readQuota(container, e); limit > 0 {
 		return Space{Kind: e.fsType, Device: e.device, Size: limit, Used: used, Free: limit - min(used, limit), HasQuota: true}, nil
@@ -107,7 +108,8 @@ func readQuota(container *incus.InstanceFiles, e entry) (used, limit uint64) {
 	return read("referenced"), read("max_referenced")
 }
 
-// btrfsFolder returns the folder in /sys that describes the Btrfs file system on a device, such as /dev/sda2 or /dev/mapper/data.
+// btrfsFolder returns the folder in /sys that describes the Btrfs file system on a device, such as /dev/sda2 or /dev/mapper/data. If there is
+// none, it returns /sys/fs/btrfs itself, in which readQuota then finds no quota.
 func btrfsFolder(container *incus.InstanceFiles, device string) string {
 	const all = "/sys/fs/btrfs"
 	members, _ := container.Glob(all + "/*/devices/*") // the pattern is valid

@@ -36,7 +36,8 @@ func sortedUnion(texts ...[]string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(texts...))))
 }
 
-// summarize merges the members that are on bridge b. It iterates backward, so that during an update the new members override the previous ones.
+// summarize merges the members that are on bridge b. During an update, a layout lists the new members before the previous ones. summarize iterates
+// backward, so that the new members win.
 func (l Layout) summarize(b Bridge) memberSummary {
 	all := memberSummary{Generation: b.Generation, Names: map[string]string{}, Networks: map[string][]string{}, UsesHubs: true}
 	for _, m := range slices.Backward(l.membersOn(b)) {
@@ -102,6 +103,7 @@ func (s bridgeState) peers(all []bridgeState) []bridgeState {
 	}
 	peers := slices.DeleteFunc(slices.Clone(all), isUnrelated)
 
+	// Sort by the name of the stack, with "" for this bridge's own stack.
 	rank := func(other bridgeState) string {
 		if other.owner() == s.owner() {
 			return ""
@@ -129,7 +131,7 @@ func (s bridgeState) desiredConfig(related neighbours) map[string]string {
 		// Each bridge has an ACL of the same name. The empty value removes the tag from a bridge that no longer has members.
 		"security.acls": s.Name, "security.acls.default.ingress.action": "reject", "security.acls.default.egress.action": "allow", keyMembers: "",
 	}
-	if len(s.Networks)+len(s.Slots) > 0 { // the bridge has members
+	if len(s.Networks)+len(s.Slots) > 0 { // the bridge has members; Slots holds the addresses of their replicas
 		text, _ := json.Marshal(s.memberSummary) // can't fail for strings and addresses
 		config[keyMembers] = string(text)
 	}

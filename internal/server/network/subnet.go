@@ -15,7 +15,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// This file chooses the subnets of new networks, so that they overlap neither another Incus network nor an address of the server.
+// This file chooses the subnets of new networks, so that they overlap neither another Incus network nor an address of the server. As in Incus, a subnet
+// is written as its gateway's address with a prefix length, such as 10.0.5.1/24. A Network with an Uplink is an OVN overlay instead of a bridge.
 
 // usedSubnet is a subnet or a single address that is in use on the server.
 type usedSubnet struct {
@@ -44,15 +45,15 @@ func (n Network) readUsedSubnets(ctx context.Context, server Incus, knownBridges
 
 	except := slices.Collect(maps.Keys(isKnown))
 	addresses, err := server.GetHostAddresses(ctx, Prefix, except...)
-	if err != nil { // retry once: an interface may just have been removed, or the client may not be allowed to see them
+	if err != nil { // an interface may just have been removed, so retry once; then go on without them, as the client may lack permission
 		addresses, _ = server.GetHostAddresses(ctx, Prefix, except...)
 	}
 	isOverlay := n.Uplink != "" // an OVN overlay is behind its own router, so it may overlap the server's addresses and other overlays
 	for _, a := range addresses {
-		if !a.Managed && !isOverlay {
+		if !a.Managed && !isOverlay { // a.Managed means that the interface belongs to an Incus network
 			all = append(all, usedSubnet{a.Subnet, "the server's address " + a.Subnet.String()})
 		}
-		if a.Managed && !n.hasOwnNamePattern(a.Interface) { // the stack's own bridges are read below, because their message is different
+		if a.Managed && !n.hasOwnNamePattern(a.Interface) { // the stack's own bridges are read below, because they get another usedBy text
 			isKnown[a.Interface] = true
 			all = append(all, usedSubnet{a.Subnet, "network " + a.Interface})
 		}
@@ -223,7 +224,7 @@ func (s stackBridges) createWithRetry(ctx context.Context, create func(used used
 			return failure
 		}
 
-		incus.Forget(ctx)
+		incus.Forget(ctx)                                          // drop the cached responses, to see the other apply's network
 		used, err = s.readUsedSubnets(ctx, s.server, nil)          // without the roster that was read earlier
 		if err != nil || used.conflict(gatewayOf(failed)) == nil { // the subnet is free, so the failure has another cause
 			return failure

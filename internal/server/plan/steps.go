@@ -8,7 +8,7 @@ import (
 )
 
 // This file lists the steps that each update strategy takes for one replica, and chooses the list for a task. step.go defines the individual steps,
-// and package rollout executes them.
+// and package rollout executes them. A "cluster" here is formed by the replicas of one App, as for a replicated database.
 
 // Steps is the sequence of steps with which a strategy changes one replica.
 type Steps struct {
@@ -135,6 +135,7 @@ func (p Plan) stepsOf(t Task) Steps {
 
 	_, hasFixedAddresses := app.WithoutAddresses(p.Rendered[t.Replica.Key].Spec.Devices)
 	movesData := len(t.Data) > 0
+	// Two instances can't have the same fixed address, and a volume that moves is only complete once the old instance has stopped.
 	if p.Order == OneAtATime && (hasFixedAddresses || movesData) {
 		return RecreateLate
 	}
@@ -154,6 +155,7 @@ func (p Plan) creationSteps(forming bool) Steps {
 	return creation
 }
 
+// replacementSteps returns the usual steps for a replica whose instance is replaced.
 func (p Plan) replacementSteps() Steps {
 	switch {
 	case p.Class == app.Asymmetric: // a cluster with a leader
@@ -187,7 +189,8 @@ func (p Plan) UndoSteps(old *inventory.Instance, disposition Disposition) []Step
 	steps := p.replacementSteps()
 	switch {
 	case old == nil:
-		// If no candidate is reused, a half-formed cluster is deleted as a whole, and no instance has to leave it.
+		// The interrupted apply was creating the replica. If p reuses none of that apply's instances (Task.Candidate), a half-formed cluster is deleted
+		// as a whole. Otherwise the cluster stays, so the rollback must remove the member from it, as after an addition.
 		steps = p.creationSteps(p.Forming && !slices.ContainsFunc(p.Tasks, func(t Task) bool { return t.Candidate != nil }))
 	case old.Suspended: // only a recreate update suspends the old instance
 		steps = recreate

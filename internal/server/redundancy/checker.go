@@ -23,7 +23,7 @@ const (
 	confirmInterval = 5 * time.Second
 )
 
-// Types finds App types by name.
+// Types finds App types by name. An App type, such as postgres, knows how to configure and check one kind of software.
 type Types interface {
 	Get(name string) (renderer.Renderer, error)
 }
@@ -116,7 +116,7 @@ func (c Checker) Confirm(ctx context.Context, a inventory.App) Findings {
 	for _, name := range found.brokenMembers() {
 		if !slices.Contains(suspects, name) { // the member has only just failed, so leave the decision to the next plan
 			m := found.Members[name]
-			m.Condition = renderer.CatchingUp
+			m.Condition = renderer.CatchingUp // unlike Broken, this condition causes no rebuild
 			found.Members[name] = m
 		}
 	}
@@ -157,7 +157,7 @@ func (f Findings) MarkFaults(a inventory.App) {
 // clusterOf reconstructs the description of the cluster, which the App type needs for an inspection, from the tags of the instances.
 func clusterOf(kind renderer.Renderer, a inventory.App) (c renderer.Cluster) {
 	config := a.First().Config
-	// The binding is a tag with the App's settings. An App that depends on no other App has none, so ignore the error.
+	// The binding is a tag with the App's settings. Only an App that depends on other Apps has it, so ignore the error and go on without settings.
 	c.App, _ = renderer.ParseBinding(kind.Type(), config[app.KeyBinding])
 	c.App.Name = a.Name
 	c.App.Config = config

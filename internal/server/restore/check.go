@@ -33,11 +33,12 @@ func (s *Store) Check(ctx context.Context, c PlannedApp) ([]inventory.Problem, e
 	all := slices.Concat(c.sharingProblems(), c.interruptedWarnings())
 	replacesCluster := c.Plan.ReplacesCluster()          // with a new cluster that starts from a restore point
 	spansSeveralApps := c.Want.App.SharesRestorePoints() // the App is in a stack, or has an upstream with restore = true
+	// A "cluster" in this file is formed by the App's instances, as for a replicated database. It is not an Incus cluster.
 	if replacesCluster && !spansSeveralApps {
 		found, err := s.clusterReturnProblems(ctx, c)
 		return append(all, found...), err
 	}
-	if !spansSeveralApps && c.Plan.RestorePoint == "" {
+	if !spansSeveralApps && c.Plan.RestorePoint == "" { // the checks below are only for a return, or for a restore point that Apps share
 		return all, nil
 	}
 	if found := c.strategyProblems(); len(found) > 0 {
@@ -83,7 +84,7 @@ func (c PlannedApp) strategyProblems() []inventory.Problem {
 			t.Replica.Key, t.Reasons[0])}
 	case c.Plan.RestorePoint == "" || c.Plan.Joint || c.Want.App.IsService(): // no return is requested, or the rollout can perform it
 		return nil
-	case c.Plan.Class.AllowsRolling(): // a cluster without any instance in service
+	case c.Plan.Class.AllowsRolling(): // a cluster that has yet to be formed, because the first case took all others
 		return []inventory.Problem{inventory.Refusal("restore_point needs an existing instance. Apply without restore_point, then set it. "+
 			"If the data is too damaged for that, give the volumes names that don't begin with %q, and set backup.restore instead", c.Want.App.Name+"-")}
 	case !c.Plan.Has(plan.Replace):
@@ -95,7 +96,8 @@ func (c PlannedApp) strategyProblems() []inventory.Problem {
 
 // targetProblems reads the facts for returnProblems from the server, and calls it.
 func (s *Store) targetProblems(ctx context.Context, c PlannedApp, volumes []Volume, upstreams []inventory.App) ([]inventory.Problem, error) {
-	// Also search the volumes of the owner's other Apps, because the image of an App without volumes must match the restore point too.
+	// Restore points are stored in volume snapshots. An App without volumes must match its restore point too, so also search the volumes of the other
+	// Apps that have the same owner.
 	all, err := s.readPoints(ctx, c.Owner(), appendUnique(slices.Clone(volumes), c.ownersVolumes()))
 	if err != nil {
 		return nil, err
@@ -223,7 +225,7 @@ func (s *Store) versionProblems(c PlannedApp, p Point, upstreams []inventory.App
 			continue
 		}
 		kind, err := s.Types.Get(i.Tags.Type)
-		if err != nil {
+		if err != nil { // without the App type, its rules for versions are unknown
 			continue
 		}
 		upstreamVersion := cmp.Or(c.Want.Others.Versions[a.Name], i.Tags.Version) // prefer the version that the same Terraform plan gives the upstream

@@ -15,7 +15,7 @@ import (
 
 // This file implements the journal, which makes the rollback of several Apps all or nothing. A journal records that their data may have changed since
 // a restore point. It is a single tag on one instance, written after the restore point is complete and before any data changes. It is removed once
-// the rollout is committed, or once all volumes are restored.
+// the rollout is committed, or once all volumes are restored. A rollout is committed when a tag on a new instance records that the new version stays.
 //
 // If an apply is interrupted, the next apply or destroy of any of the Apps resolves the journal before it does anything else.
 
@@ -26,14 +26,16 @@ type Journal struct {
 	RolloutID       string            `json:"group"`    // the rollout's ID, which the new instances have in app.KeyPending
 	Images          map[string]string `json:"images"`   // the names of the new images, keyed by App
 	HasOldInstances bool              `json:"replaces"` // the rollout has suspended (stopped, but kept) old instances
-	// LastStart is the latest start of any instance of the Apps when the journal was written, by the server's clock.
+	// LastStart is the latest start of any instance of the Apps when the journal was written, by the server's clock. A later start shows that the
+	// data may have changed.
 	LastStart   time.Time `json:"last_start"`
 	IsRestoring bool      `json:"restoring,omitempty"` // a rollback has begun to restore volumes
 	// IsDataInUse is set if an instance keeps running on the data. The data can then change even though no instance starts after LastStart.
 	IsDataInUse bool `json:"in_use,omitempty"`
 	// Disks names the instances whose root disks a rollback resets.
 	Disks []string `json:"disks,omitempty"`
-	// FailedPoint is set if clients could write to the new version. It describes the restore point in which a rollback saves that data first.
+	// FailedPoint is set (by RecordServed) if clients could write to the new version. A rollback would discard their writes, so it first saves the
+	// data as this second restore point.
 	FailedPoint     *Point `json:"served,omitempty"`
 	FailedPointName string `json:"served_name,omitempty"` // the name of that restore point, which the JSON form of a Point omits
 
@@ -64,7 +66,7 @@ func (s *Store) OpenJournal(ctx context.Context, instance string, j Journal) err
 	return err
 }
 
-// writeJournal stores j in the tags of the named instance. description is the instance's current description.
+// writeJournal stores j in the tags of the named instance. description is the instance's current description, which the update must keep.
 func (s *Store) writeJournal(ctx context.Context, instance, description string, j Journal) error {
 	text, _ := json.Marshal(j) // can't fail for strings, numbers and the present time
 	tags := map[string]string{app.KeyJournal: string(text), app.KeyJournalApps: strings.Join(j.Apps, ",")}
@@ -109,7 +111,7 @@ type Keeping int
 
 // The values of Keeping.
 const (
-	KeepNoted   Keeping = iota // only if RecordServed has requested it; used by the apply that wrote the journal
+	KeepNoted   Keeping = iota // only if Journal.FailedPoint is set; used by the apply that wrote the journal
 	KeepAll                    // also if any instance has run since the journal was written; used by a later apply
 	KeepNothing                // never, because the user has set keep_failed_data = false
 )
@@ -136,7 +138,7 @@ func (s *Store) Resolve(ctx context.Context, name string, keep Keeping) (Outcome
 	switch j.resolution(instances) {
 	case endCommitted:
 		return Outcome{}, s.closeJournal(ctx, carrier)
-	case endSetAside:
+	case endSetAside: // the user has intervened, so keep both the current data and the restore point
 		if err := s.keepFromPruning(ctx, j); err != nil {
 			return Outcome{}, err
 		}
@@ -171,6 +173,8 @@ func (s *Store) prepareRestore(ctx context.Context, carrier *incus.Instance, j J
 		return err
 	}
 
+	// Up to two restore points save the current data: an "interrupted" one if instances have run after an interrupted apply wrote the journal, and
+	// j.FailedPoint if clients could write to the failed version. If the user has declined such data, an earlier attempt at the latter is deleted.
 	steps := j.stepsBeforeRestore(keep, starts.latest())
 	if steps.saveInterrupted {
 		if err := s.saveInterrupted(ctx, j, apps, starts); err != nil {
@@ -187,6 +191,7 @@ func (s *Store) prepareRestore(ctx context.Context, carrier *incus.Instance, j J
 		return err
 	}
 
+	// Record the beginning of the restore, so that a retry doesn't mistake half-restored data for new data.
 	j.IsRestoring, j.LastStart = true, starts.latest()
 	return s.writeJournal(ctx, carrier.Name, carrier.Description, j)
 }

@@ -16,7 +16,7 @@ import (
 // again after that instance has stopped. The second copy, the refresh, transfers only the changes.
 //
 // A dataCopy c tracks the move of one volume from c.from to c.to. Until the copy is complete, it exists under the temporary name c.under. The
-// exception is the move of a whole stack (c.inPlace), whose copies have their final names from the start.
+// exception is the move of a whole stack to another node (c.inPlace): there, c.under is the volume's final name from the start.
 
 // BaseSnapshot is the name of the snapshot that the source and the copy share between the first copy and the refresh. It lets btrfs and ZFS send only
 // the changed blocks to a pool with the same driver.
@@ -56,6 +56,7 @@ func (s *Set) copyAhead(ctx context.Context, c *dataCopy) error {
 		return err
 	}
 
+	// giveUpFirstCopy lets the move go on without a first copy, and so returns nil if the cleanup succeeds. A cancellation remains an error.
 	giveUpFirstCopy := func(cause error) error {
 		if ctx.Err() != nil {
 			return cause
@@ -98,7 +99,7 @@ func (s *Set) copyAhead(ctx context.Context, c *dataCopy) error {
 var sourceChangedPattern = regexp.MustCompile(`(?i)vanished|rsync send failed.*exit status 2[34]`)
 
 // invalidateRecentFiles makes the next refresh transfer the files again that were modified during the first copy or shortly before it. rsync skips a
-// file whose size and modification time match, although the copy may contain older data.
+// file whose size and modification time match, but the content of such a recent file may have changed after it was copied; see writebackMargin.
 func (s *Set) invalidateRecentFiles(ctx context.Context, c *dataCopy) error {
 	client, tempName := s.store.at(c.to), c.under
 	firstCopy, _, err := client.GetStoragePoolVolume(ctx, c.Pool, tempName)
@@ -110,8 +111,8 @@ func (s *Set) invalidateRecentFiles(ctx context.Context, c *dataCopy) error {
 
 // refresh brings the first copy up to date after the old instance has stopped.
 //
-// If the source has gained snapshots, rsync transfers each of them through the copy, which undoes invalidateRecentFiles. In that case, refresh
-// invalidates the files again and refreshes a second time.
+// If the source has gained snapshots, Incus transfers each of them by first writing its files into the copy with rsync. That overwrites the invalidated
+// files and so undoes invalidateRecentFiles. In that case, refresh invalidates the files again and sends the changes a second time.
 func (s *Set) refresh(ctx context.Context, c *dataCopy, source *incus.StorageVolume) error {
 	copySnapshots, err := snapshotNames(ctx, s.store.at(c.to), c.Pool, c.under)
 	if err != nil {

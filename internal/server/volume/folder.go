@@ -85,7 +85,7 @@ func (s *Set) CopyFolders(ctx context.Context) error {
 			}})
 		}
 
-		// Create the folders, and change the permissions of the existing entries that Chmod lists.
+		// Modes has the permissions of the local files and folders. Create the folders, and reset the permissions of the entries that Chmod lists.
 		modes := v.Want.Common.Modes
 		for _, name := range slices.Sorted(maps.Keys(modes)) {
 			entry := s.volumeFile(name, modes[name])
@@ -114,8 +114,8 @@ func (s *Set) CopyFolders(ctx context.Context) error {
 }
 
 // volumeFile returns the path, mode and owner that a local file or folder gets in the volume. The owner is normally the service's user, s.UID. A
-// service that starts as root often switches to the owner of the local files later, as images with a PUID variable do. For such a service, folders
-// and files that others can't read keep their local owner, because it couldn't use them if they belonged to root.
+// service that starts as root often switches to the owner of the local files later, as images with a PUID variable do. It could then not use folders
+// and private files that belong to root. So if the service's user is root, all folders, and the files that others can't read, keep their local owner.
 func (s *Set) volumeFile(name string, mode renderer.Mode) incus.VolumeFile {
 	f := incus.VolumeFile{Path: name, Folder: mode.IsDir(), Mode: int(mode.Perm()), UID: s.UID, GID: s.GID}
 	if s.UID == 0 && (mode.IsDir() || mode.Private()) {
@@ -125,7 +125,8 @@ func (s *Set) volumeFile(name string, mode renderer.Mode) incus.VolumeFile {
 }
 
 // AdoptFiles copies single files from the stopped old instance into the volumes that hold these files from now on. For such a volume, Common.Adopts
-// is the file's path in the volume. AdoptFiles returns the volumes that it has written to.
+// is the file's path in the volume. This migrates the stacks of earlier releases, which kept writable files in the instance itself. AdoptFiles returns
+// the volumes that it has written to.
 func (s *Set) AdoptFiles(ctx context.Context, old *inventory.Instance) ([]Placed, error) {
 	var all []Placed
 	for _, v := range s.Stored() {

@@ -9,7 +9,7 @@ import (
 )
 
 // This file decides which volume holds a stack's data while the stack moves to another node. During a move, several nodes have a volume of the same
-// name. All but one are shadows, which this package leaves out of its ordinary volume lists.
+// name: the source on the old node, and its copy on the new node. All but one are "shadows", which this package leaves out of its ordinary volume lists.
 //
 // The state of a volume is derived from its tags and from whether the rollout is committed. So the single write that commits the move also switches
 // all volumes over, and killing the provider can't make the two disagree.
@@ -36,12 +36,12 @@ var endMoveSteps = []struct {
 }{
 	// Update the tags before deleting anything. From then on, the tags alone determine each volume's state, even if the instances are gone.
 	{Superseded, (*Store).tagAsSuperseded},
-	{Arrived, (*Store).deleteBaseSnapshot},
+	{Arrived, (*Store).deleteBaseSnapshot}, // the snapshot that was only needed for incremental copying
 	{Arrived, (*Store).removeMoveTag},
 	{Stays, (*Store).deleteBaseSnapshot},
 	{Superseded, (*Store).deleteShadow},
 	{Incomplete, (*Store).deleteShadow},
-	{Diverged, (*Store).setDivergedAside},
+	{Diverged, (*Store).setDivergedAside}, // kept for the user, because it may have data that its source lacks
 }
 
 // Values of the tag app.KeyMove. A complete copy is tagged with the ID of its rollout instead.
@@ -62,13 +62,13 @@ func stateOf(v Stored, all []Stored, abandoned []inventory.Abandoned, committed 
 		return Abandoned
 	case tag == moveIncomplete:
 		return Incomplete
-	case tag == moveSuperseded && len(others) > 0:
+	case tag == moveSuperseded && len(others) > 0: // without a copy on another node, it must not be deleted, and falls to Diverged below
 		return Superseded
 	case isCommittedCopy(v):
 		return Arrived
-	case tag != "":
+	case tag != "": // normally the ID of a rollout that was not committed
 		return Diverged
-	case slices.ContainsFunc(others, isCommittedCopy):
+	case slices.ContainsFunc(others, isCommittedCopy): // the source, which has no tag until EndMove sets one
 		return Superseded
 	case v.Config[app.KeyRestoring] != "" && !isUsed(v) && slices.ContainsFunc(others, isUsed):
 		return Diverged // restored from a backup for a start on another node, which then failed

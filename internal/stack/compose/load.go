@@ -27,7 +27,10 @@ import (
 // This file contains the main steps of Load. The Compose files are first merged into a "model", a tree of plain maps and slices to which the
 // overrides are applied. compose-go then builds its typed project from that model, and order.go converts the services.
 
-// reader holds the state of one call to Load or Inspect.
+// reader holds the state of one call to Load or Inspect. It has three maps of variables:
+//   - r.Variables (from Input) holds only the stack's Terraform argument `variables`.
+//   - r.variables (from scanner) holds all variables, including secrets and those from env files. In it, PWD is ".".
+//   - r.markedVariables is r.variables with pwdMark as PWD, for compose-go; see parse.
 type reader struct {
 	Input
 	*scanner
@@ -180,7 +183,8 @@ func (r *reader) parse(ctx context.Context) (err error) {
 			err = &Error{r.Files[0], fmt.Sprintf("a key has a value of the wrong type: %v", cause)}
 		}
 	}()
-	// While compose-go reads the files, ${PWD} is a fake absolute path (pwdMark), which is changed to "." afterwards.
+	// ${PWD} must mean the project's folder, but in an included or extended file, compose-go would resolve "." against that file's own folder. So while
+	// it reads the files, ${PWD} is pwdMark, a made-up absolute path that it leaves alone. unmarkPWD changes that to "." afterwards.
 	r.rawProject, err = loader.LoadModelWithContext(ctx, details, r.configureLoader)
 	r.variables = unmarkPWDInValues(r.markedVariables) // compose-go has added COMPOSE_PROJECT_NAME
 	if err != nil {
@@ -236,7 +240,7 @@ func (r *reader) configureLoader(o *loader.Options) {
 			if !set && !slices.Contains(r.env.Unset, name) {
 				r.env.Unset = append(r.env.Unset, name)
 			}
-			if size += len(value); size > MaxExpansion {
+			if size += len(value); size > MaxExpansion { // this callback can't fail, so the error is set below
 				return "", set
 			}
 			return value, set
@@ -251,7 +255,7 @@ func (r *reader) configureLoader(o *loader.Options) {
 		if len(private) > 0 {
 			r.privateSubstitutions[written] = append(r.privateSubstitutions[written], substitution{unmarkPWD(text), private})
 		}
-		return r.resolvePWD(written, text), err
+		return r.resolvePWD(written, text), err // a path under include or extends gets the real folder, because compose-go has to open that file
 	}
 }
 
@@ -304,10 +308,10 @@ func (r *reader) explainError(err error) error {
 		where = r.displayPath(absPath(r.terraformRoot, r.Files[0]))
 	}
 
-	switch inactive := r.explainInactive(text); {
+	switch inactive := r.explainInactive(text); { // a better message if the cause is a service in an inactive profile
 	case inactive != "":
 		text = inactive
-	case renderer.HasPlaceholder(text):
+	case renderer.HasPlaceholder(text): // a secret's value is only a placeholder here, which is not valid for most keys
 		text = renderer.NamePlaceholders(text) + ". " + secretAdvice
 	case strings.HasSuffix(text, " false schema"): // compose-go's message for an unknown key
 		text = "Compose has no key " + key + ". Check its spelling and its indentation"
@@ -366,8 +370,8 @@ func (r *reader) applyOverrides() error {
 	return nil
 }
 
-// checkUnused returns an error for a secret that no service uses, because a service would then run with a default password. An unused variable only
-// causes a note.
+// checkUnused returns an error for a secret that no service uses, because the service that it was meant for would then run with a default password. An
+// unused variable only causes a note.
 func (r *reader) checkUnused(services []Service) error {
 	// A secret is in use if its placeholder appears anywhere in the converted services, or in the labels that the Docker socket reports.
 	text, err := json.Marshal(services)

@@ -69,8 +69,8 @@ type Input struct {
 	SharesSecretLabels bool
 	// Level is the compatibility level at which the files are read. Zero means Latest.
 	Level Level
-	// PWDOfFile expands ${PWD} in an included or extended file to the folder of that file, as release 27526c9d did. It is not a Level, because an update
-	// raises a stack's Level, whereas this setting must stay: different paths would refer to different data.
+	// PWDOfFile expands ${PWD} in an included or extended file to the folder of that file, as release 27526c9d did. It is separate from Level, which
+	// rises when the stack is updated. An old stack must keep PWDOfFile for good, or its mounts would point to other folders and so lose their data.
 	PWDOfFile bool
 }
 
@@ -151,10 +151,10 @@ type Service struct {
 	Keys     map[string]string // by Compose key: a digest of the value and of the files it refers to, for detecting changes
 	Sources  map[string]string // a digest of each of those files, by the name that a plan shows for it
 	Ends     string            // app.MayEnd or app.MustEnd if the main process may or must exit; otherwise empty
-	Deadline time.Duration     // time after which Compose would consider the healthcheck failed; 0 without a healthcheck
+	Deadline time.Duration     // time until Compose would call the service unhealthy, capped at 30 minutes; 0 without a healthcheck
 	// CheckTimeout is the timeout of one run of the healthcheck, or 0 without a healthcheck.
 	CheckTimeout time.Duration
-	// GivesUp is the time after which the retries of the healthcheck are used up, or 0 if the file doesn't set retries.
+	// GivesUp is Deadline without the cap. It is 0 unless the file explicitly sets the retries of the healthcheck.
 	GivesUp time.Duration
 	// Timing holds the intervals and retries that the healthcheck specifies.
 	Timing app.Timing

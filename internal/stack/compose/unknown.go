@@ -47,7 +47,7 @@ type guessState struct {
 	affectedServices []string          // services in which a value was guessed
 }
 
-// setUnknownMarkers sets each unknown variable to its marker.
+// setUnknownMarkers sets each unknown variable in r.Variables, the variables from Terraform, to its marker. It leaves the caller's map unchanged.
 func (r *reader) setUnknownMarkers() {
 	r.guesses.previousValues = r.Variables
 	if len(r.UnknownNames) == 0 {
@@ -61,7 +61,8 @@ func (r *reader) setUnknownMarkers() {
 	}
 }
 
-// acceptsAnyText reports whether the key at path accepts any text and just passes it on to the service, so that a marker can stay there.
+// acceptsAnyText reports whether the key at path accepts any text and just passes it on to the service, so that a marker can stay there. An example
+// of a path is [services web environment TZ].
 func acceptsAnyText(path []string) bool {
 	switch {
 	case len(path) > 0 && strings.HasPrefix(path[0], "x-"):
@@ -93,7 +94,7 @@ func (r *reader) substituteUnknown(written string, lookUp template.Mapping) (str
 	switch {
 	case marker == "":
 		return text, err
-	case r.recordGuesses(written):
+	case r.recordGuesses(written): // a key needs a valid value, so substitute again with guesses
 		return template.SubstituteWithOptions(written, func(name string) (string, bool) { return r.guess(written, name, lookUp) }, template.WithoutLogging)
 	case !strings.Contains(text, marker): // as in ${NAME:+text}; append the marker to show that the result is unknown
 		return text + marker, err
@@ -102,7 +103,7 @@ func (r *reader) substituteUnknown(written string, lookUp template.Mapping) (str
 }
 
 // recordGuesses reports whether the text written is used by any key that needs a valid value. If so, it records those keys and the affected services.
-// compose-go doesn't pass the key along with the text, so all scalars with the same text are considered.
+// compose-go doesn't pass the key along with the text, so the text is looked up in r.scalars, the YAML values of all files with their key paths.
 func (r *reader) recordGuesses(written string) (needed bool) {
 	places := slices.DeleteFunc(slices.Clone(r.scalars), func(v scalar) bool { return v.text != written })
 	if len(places) == 0 {
@@ -155,7 +156,7 @@ func (r *reader) withoutMarkers(text string) string {
 
 // profilesVariable returns the value of COMPOSE_PROFILES, or its previous value if it is unknown.
 func (r *reader) profilesVariable() string {
-	text := r.variables["COMPOSE_PROFILES"]
+	text := r.variables["COMPOSE_PROFILES"] // unlike r.Variables, which come from Terraform, r.variables also include secrets and env files
 	if len(r.UnknownNames) == 0 || !anyMarker.MatchString(text) {
 		return text
 	}

@@ -69,13 +69,13 @@ func compareMarks(ctx context.Context, storage folderReader, volumes []SharedVol
 }
 
 // checkName rejects a new, empty folder if there are files in the folder that the volume's Docker name would map to. That suggests that the volume had
-// another key in the Compose file, and so another folder. On a new cluster that uses the old storage, this is the only
-// evidence of the earlier data.
+// another key in the Compose file, and so another folder. On a new Incus cluster that uses the old storage, the stack has no history, so those files
+// are the only evidence of the earlier data.
 func (v SharedVolume) checkName(ctx context.Context, storage folderReader, found dataloss.Found) error {
 	if v.FolderByName == "" || v.Start.WasUsed || v.Start.MayBeEmpty || found.Content != dataloss.Empty {
 		return nil
 	}
-	if empty, err := storage.Is(ctx, launcher.Empty, v.FolderByName); empty || err != nil {
+	if empty, err := storage.Is(ctx, launcher.Empty, v.FolderByName); empty || err != nil { // Is runs the named test on the folder
 		return err
 	}
 	return fmt.Errorf("%w: volume %s would start empty, but its name stands for %s, which has files. Rename that folder to %s. "+
@@ -111,8 +111,10 @@ func (v SharedVolume) refusalMessage(refusal dataloss.Verdict) string {
 // needsMark reports whether the stack has yet to mark the folder, or has found a different mark there than it expected.
 func (v SharedVolume) needsMark() bool { return !v.Start.WasMarked || v.foundMark != v.Start.Mark }
 
-// MarkShared writes the marks of the folders that the services now run on, and returns the folders for the stack's history. checked is the result of
-// ProvideShared. It must be called after the rollout, because some programs only initialize a folder that is completely empty.
+// MarkShared writes the marks of the folders that the services now run on. It returns the folders that have their mark, for the stack's history, from
+// which the next apply learns what to expect. checked is the result of ProvideShared. A folder that can't be read is skipped.
+//
+// MarkShared must be called after the rollout, because a mark is an entry in the folder, and some programs only initialize a completely empty folder.
 func (s Stack) MarkShared(ctx context.Context, e *rollout.Engine, checked []SharedVolume) (folders []plan.SharedFolder, err error) {
 	for _, v := range checked {
 		if !v.needsMark() {

@@ -9,7 +9,8 @@ import (
 )
 
 // spreader distributes the replicas of one service that doesn't have to share a node with others. It avoids the nodes that the user has drained,
-// and the offline nodes that count as lost.
+// and the lost nodes, which are the offline nodes that the stack no longer waits for. A replica's key is its number, or, for a global service (one
+// replica on each node), the name of its node.
 type spreader struct {
 	Stack
 	service  Service
@@ -30,7 +31,8 @@ func (s Stack) spread(service Service, data string) (map[string]string, error) {
 		return (!n.Online() && !s.isDrainedOrLost(n.Name)) || (service.IsNodeBound && s.isDrainedOrLost(n.Name))
 	})
 	r.keepOnEligible()
-	if !service.CannotExpand || len(r.placed) == 0 { // a global service that can't expand only gets new nodes if it has none
+	// CannotExpand means that a global service can get no addresses on further nodes. It then only gets new nodes if it would otherwise have none.
+	if !service.CannotExpand || len(r.placed) == 0 {
 		r.fill(r.eligible)
 	}
 
@@ -53,6 +55,7 @@ func (s Stack) spread(service Service, data string) (map[string]string, error) {
 
 // unplacedOn returns the keys of the replicas that currently run on a node and have not been placed yet.
 func (r spreader) unplacedOn(node string) []string {
+	// The keys of allOn are all replica keys that the service could have on the node.
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.service.allOn(node))), func(key string) bool {
 		return r.service.CurrentNodes[key] != node || r.placed[key] != ""
 	})
@@ -67,7 +70,8 @@ func (r spreader) isFull(n Node) bool {
 	return r.service.MaxPerNode > 0 && r.counts[n.Name] >= r.service.MaxPerNode
 }
 
-// keepInPlace places replicas on their current node, if isSelected accepts that node and the service's rules still allow it.
+// keepInPlace places replicas on their current node, if isSelected accepts that node and the service's rules still allow it. The limit of
+// replicas per node is not applied to an offline node.
 func (r spreader) keepInPlace(isSelected func(Node) bool) {
 	for _, n := range r.Nodes {
 		for _, key := range r.unplacedOn(n.Name) {

@@ -30,7 +30,7 @@ func (n *node) ensureChild(name string) *node {
 	if n.children == nil {
 		n.children = map[string]*node{}
 	}
-	o, _ := n.schema.find(name)
+	o, _ := n.schema.find(name) // the second result is only the name's spelling
 	n.children[name] = &node{schema: o}
 	return n.children[name]
 }
@@ -79,7 +79,7 @@ func (n *node) toJSON() any {
 		return "false"
 	case len(names) == 0 && !isSwitch:
 		return n.value
-	case len(names) > 0 && isIndex(names[0]):
+	case len(names) > 0 && isIndex(names[0]): // children such as [0] and [1] are the items of a list
 		var list []any
 		for _, name := range names {
 			list = append(list, n.children[name].toJSON())
@@ -129,6 +129,7 @@ func OnlyRoutes(label, value, text string) bool {
 	return !isElsewhere && (isInHost || strings.Contains(label, text))
 }
 
+// errWithheld is the error for a label whose value is nil, because it uses a private variable and OnlyRoutes doesn't apply.
 var errWithheld = errors.New("has a value from secrets_wo or an env file, which the stack doesn't show. " +
 	`If it is a domain or a port from an env file, the stack's next change shows it: set follow_tags_retry = "labels" there. ` +
 	"Otherwise set that variable in the stack's `variables`, which are in the state. Give passwords to Traefik in a usersfile")
@@ -140,7 +141,7 @@ func parse(labels map[string]*string) (*node, []error) {
 	for _, label := range slices.Sorted(maps.Keys(labels)) {
 		var err error
 		switch value := labels[label]; {
-		case !mayBeTraefikLabel(label), dockerProviderLabel.MatchString(label):
+		case !mayBeTraefikLabel(label), dockerProviderLabel.MatchString(label): // ignored
 		case label == listing.LabelFile:
 			err = errors.New("is not read, and may have a middleware. Move its lines to labels")
 		case value == nil: // the value may be secret

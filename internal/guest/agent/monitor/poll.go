@@ -105,6 +105,7 @@ func (m *Monitor) readProject(ctx context.Context) (p project, err error) {
 // ownerOf returns the name of the resource that an instance belongs to, given the instance's configuration. An apply locks the resource under this
 // name.
 func ownerOf(config map[string]string) string {
+	// The agent of a homelabops_backup or a homelabops_docker_socket has its settings in a JSON tag. Only the name, which both kinds have, is needed.
 	var agent backup.Settings
 	if json.Unmarshal([]byte(config[app.KeyAgent]), &agent) == nil {
 		return "backup." + agent.Name
@@ -112,7 +113,7 @@ func ownerOf(config map[string]string) string {
 	if json.Unmarshal([]byte(config[app.KeyDockerSocket]), &agent) == nil {
 		return "docker-socket." + agent.Name
 	}
-	// Its stack, or the stack or network that it connects across nodes as a link, or else its App.
+	// Otherwise the owner is the instance's stack, or its App. A link, the helper container for DNS and tunnels, names its owner in KeyLinkOf.
 	return cmp.Or(app.StackOf(config), config[app.KeyLinkOf], config[app.KeyApp])
 }
 
@@ -133,6 +134,7 @@ func (m *Monitor) poll(ctx context.Context) pollResult {
 	}
 	m.loadState(p.self)
 
+	// An unreachable instance is on a node that doesn't respond, so nothing is known about it.
 	for _, raw := range p.Instances {
 		result.unknownScopes[raw.Name] = raw.Unreachable()
 		result.unknownScopes[scopeNodes] = result.unknownScopes[scopeNodes] || raw.Unreachable()
@@ -171,8 +173,8 @@ func (m *Monitor) isLocked(ctx context.Context, owner string) bool {
 	return leases.MayBeHeld(ctx, m.Settings.Project, owner)
 }
 
-// checkNodes raises an alert for each offline node, and returns the status of all nodes, or nil on a standalone server. It also passes the nodes to
-// the Apps in p, which later checks rely on.
+// checkNodes raises an alert for each offline node, and returns the status of all nodes, or nil if the server is standalone or can't be read. It also
+// passes the nodes to the Apps in p, which later checks rely on.
 func (m *Monitor) checkNodes(ctx context.Context, p project, result pollResult) map[string]app.NodeStatus {
 	const scope = "(cluster)"
 	all, err := fleet.Read(ctx, m.Incus)
@@ -248,8 +250,8 @@ func (m *Monitor) readPoolUsage(ctx context.Context, p project, result pollResul
 	return all
 }
 
-// checkBackups raises an alert for each owner whose backup has a warning, such as a failed run. The alert leaves out the cause, which may contain
-// file names.
+// checkBackups raises an alert for each owner whose backup has a warning, such as a failed run. The alert is sent to external services, so it leaves
+// out the cause, which may contain file names. Agents are the instances that make the backups.
 func (m *Monitor) checkBackups(p project, result pollResult) {
 	for owner, names := range p.backupNamesByOwner() {
 		for _, name := range names {

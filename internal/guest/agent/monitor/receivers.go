@@ -99,7 +99,8 @@ func (n ntfy) request(m message) *http.Request {
 	return r
 }
 
-// deliver sends a receiver's pending reports in order, or a heartbeat if there are none and one is due. After an error, the next round tries again.
+// deliver sends a receiver's pending reports in order, or a heartbeat if there are none and one is due. A new receiver must first accept a greeting,
+// which is a test message. deliver runs once per round, that is, after each poll. After an error, the next round tries again.
 func (m *Monitor) deliver(ctx context.Context, to receiver) {
 	box := m.state.outbox(to.argument())
 	m.refreshAddresses(ctx, to)
@@ -155,7 +156,7 @@ func (m *Monitor) send(ctx context.Context, to receiver, msg message, reportCoun
 		return false
 	}
 
-	box.IsGreeted = true
+	box.IsGreeted = true // any message that arrives proves that the URL works
 	box.Reports = box.Reports[reportCount:]
 	box.Failure = ""
 	box.lastSent = m.Clock.Now()

@@ -14,8 +14,8 @@ import (
 // This file defines the state that a monitor keeps across restarts: its open alerts, and the reports that it has not delivered yet. The state is
 // stored as JSON in the configuration of the monitor's instance.
 
-// stateKey is the configuration key that holds the state. It lacks the prefix of the provider's tags, so that a new instance inherits it from the
-// instance that it replaces.
+// stateKey is the configuration key that holds the state. When the provider replaces an instance, it copies the user.* keys to the new instance, except
+// for its own tags. The key therefore lacks the prefix of those tags, so that the state survives an update of the monitor.
 const stateKey = "user.monitor.ledger"
 
 // AlertState holds a monitor's open alerts and its unsent reports. The JSON names in this file are stored and read by other releases (see
@@ -56,7 +56,7 @@ func (a Alert) String() string {
 	return fmt.Sprintf("PROBLEM since %s: %s.", backup.When(a.Since), a.Text)
 }
 
-// alertKind classifies an alert. The values of redundancy.Kind are used too.
+// alertKind classifies an alert. Besides the constants below, it can hold a redundancy.Kind, for a problem of a clustered App.
 type alertKind string
 
 const (
@@ -78,8 +78,9 @@ type Outbox struct {
 	Failure string   `json:"failure,omitempty"` // why requests fail; empty after a success
 	// IsGreeted is set once the URL has accepted a greeting, the test message that a new receiver gets first.
 	IsGreeted bool `json:"greeted,omitempty"`
-	// FirstUsedBy identifies, by its certificate fingerprint, the monitor instance that was the first to use the URL. That instance resets the outbox when it
-	// first starts, and this field keeps it from doing so again.
+	// FirstUsedBy is the certificate fingerprint of the monitor instance that was the first to use the receiver's current URL. When the user changes
+	// the URL, the new instance inherits an outbox that describes the old URL, and so clears all of it except Reports. It then sets this field, so
+	// that it doesn't clear the outbox again after a restart.
 	FirstUsedBy string `json:"new_to,omitempty"`
 	// Addresses caches the IP addresses of the URL's host, for use when DNS is down.
 	Addresses []string `json:"addresses,omitempty"`

@@ -15,7 +15,7 @@ import (
 // must be gone for a while before it counts as resolved, so that an unstable service doesn't flood the user with reports. The file does no I/O.
 
 const (
-	// defaultResolveDelay is how long a subject must be healthy before its alert ends. The report still arrives within two minutes.
+	// defaultResolveDelay is how long a subject must be healthy before its alert ends. It is short enough to report a recovery within two minutes.
 	defaultResolveDelay = 70 * time.Second
 	// flappingResolveDelay is used instead for a problem that keeps coming back.
 	flappingResolveDelay = 30 * time.Minute
@@ -24,6 +24,7 @@ const (
 // isFailedCheck reports whether the alert is about a failed health check or page probe. Only such alerts can count as flapping.
 func (a Alert) isFailedCheck() bool { return a.Kind == kindUnhealthy || a.Kind == kindBrokenPage }
 
+// isFlapping reports whether the problem keeps coming back soon after it has ended.
 func (a Alert) isFlapping() bool { return a.Relapses >= 2 }
 
 // resolveDelay returns how long the problem must be gone before the alert ends.
@@ -52,10 +53,10 @@ func (s *AlertState) update(result pollResult, now time.Time) (reports []Report)
 
 	for _, subject := range slices.Sorted(maps.Keys(s.Open)) {
 		if s.closeIfResolved(subject, result, now) {
-			t := s.recentlyEnded[subject]
-			headline, _, _ := strings.Cut(t.Text, ". ")
+			ended := s.recentlyEnded[subject]
+			headline, _, _ := strings.Cut(ended.Text, ". ")
 			reports = append(reports, Report{
-				Text: fmt.Sprintf("RESOLVED at %s: %s.", backup.When(t.healthySince), headline), IsResolved: true, OpenAlerts: len(s.Open),
+				Text: fmt.Sprintf("RESOLVED at %s: %s.", backup.When(ended.healthySince), headline), IsResolved: true, OpenAlerts: len(s.Open),
 			})
 		}
 	}
@@ -67,7 +68,7 @@ func (s *AlertState) update(result pollResult, now time.Time) (reports []Report)
 func (s *AlertState) openIfDue(subject string, alert Alert, now time.Time) bool {
 	open, isOpen := s.Open[subject]
 	if open.Kind == alert.Kind { // already reported
-		open.MinUptime = alert.MinUptime
+		open.MinUptime = alert.MinUptime // the uptime that ends a crash loop; the rest of the alert stays as it was reported
 		s.Open[subject] = open
 		return false
 	}

@@ -18,12 +18,15 @@ import (
 // behind.
 const ClosedLifetime = 30 * time.Second
 
-// These templates use the placeholders ID, OWN (the instance's address), MARK and EXPIRY. The rules only open ports, so losing them to a flush or
-// a reboot lets no client in. All instances share the set "gated", and each instance has its own four chains:
+// These templates use the placeholders ID, OWN (the instance's address), MARK (the conntrack mark of the connections that the rules forward) and EXPIRY.
+// A port is closed simply because nothing forwards it, and these rules only add an exception. So losing them to a flush or a reboot lets no client in.
+// All instances share the set "gated", and each instance has its own four chains:
 //
-//   - gate puts the sender of a packet into the set for a moment, so an address is gated as long as any instance lists it.
+//   - gate adds the sender of a packet to the set for 100 ms, if this instance's ClosedPorts.Gated lists the sender. So an address is gated as long as
+//     any instance lists it.
 //   - ports forwards the connections of gated senders. It runs after Incus's own NAT, so that an open port takes precedence.
-//   - end cuts such a connection once its sender is no longer gated. A proxy would otherwise pass its clients on through it.
+//   - end cuts such a connection once its sender is no longer gated. If the sender is a proxy, it would otherwise send its clients' requests through
+//     that connection to the closed port.
 //   - back masquerades the connection, so that replies return through the server even if both instances are on one bridge.
 const (
 	closedChains = `
@@ -78,7 +81,8 @@ func destinationMatch(listen netip.AddrPort) string {
 	switch {
 	case !listen.Addr().IsUnspecified():
 		return "ip daddr " + listen.Addr().String()
-	case listen.Port() == dns, listen.Port() == dhcp: // the sender must still reach the DNS and DHCP servers of its own bridge
+	// The port is published on all of the server's addresses. Exempt the address on the sender's own bridge, whose DNS and DHCP servers it still needs.
+	case listen.Port() == dns, listen.Port() == dhcp:
 		return "fib daddr type local fib daddr . iif type != local"
 	}
 	return "fib daddr type local"

@@ -19,9 +19,10 @@ import (
 //go:embed source.py
 var sourceProgram string
 
-// Source implements renderer.Seeder. Only the primary is backed up, because Patroni reports a standby as healthy even if it lacks acknowledged writes.
+// Source implements renderer.Seeder. It describes what a backup copies, and from which member. Only the primary is backed up, because Patroni reports
+// a standby as healthy even if it lacks acknowledged writes.
 func (Renderer) Source(a renderer.App) renderer.Source {
-	// A server without Patroni can't start from a member's data, whose settings would make each commit wait for a standby.
+	// An App without Patroni has no Source. It couldn't start from a Patroni member's data, whose settings would make each commit wait for a standby.
 	if !managed(a) {
 		return renderer.Source{}
 	}
@@ -30,6 +31,7 @@ func (Renderer) Source(a renderer.App) renderer.Source {
 		Path: dataDir(a), Logs: "pg_wal", Command: []string{"python3", "-c", sourceProgram, strconv.Itoa(a.Params.Int("restapi_port"))},
 	}
 
+	// If the user has configured the archiving of the write-ahead log, record the name of that setting.
 	settings := sortSettings(a.Params.Texts("postgresql")).reloadable
 	for _, name := range []string{"archive_command", "archive_library"} {
 		if settings[name] != "" {
@@ -39,11 +41,11 @@ func (Renderer) Source(a renderer.App) renderer.Source {
 	return source
 }
 
-// Found implements renderer.Seeder. Restored data has the passwords and settings from the time of the backup. So Found starts the primary, and applies the
-// configured passwords and settings before any standby connects.
+// Found implements renderer.Seeder. It founds, that is, forms, a new cluster. Restored data has the passwords and settings from the time of the backup.
+// So Found starts the primary, and applies the configured passwords and settings before any standby connects.
 func (r Renderer) Found(ctx context.Context, c renderer.Cluster) error {
 	switch {
-	case !managed(c.App):
+	case !managed(c.App): // no Patroni, and so no cluster
 		return nil
 	case !c.Restored:
 		return r.checkNewCluster(ctx, c)
@@ -54,14 +56,14 @@ func (r Renderer) Found(ctx context.Context, c renderer.Cluster) error {
 			return err
 		}
 	}
-	first, err := r.first(ctx, c)
+	first, err := r.first(ctx, c) // the instance that becomes the primary
 	if err != nil {
 		return err
 	}
 	if err := r.keepOnlyFirstData(ctx, c, first); err != nil {
 		return err
 	}
-	if c.App.Alone {
+	if c.App.Alone { // a test of a backup, which runs a single server without Patroni
 		return startAlone(ctx, c.App, inside{c.Machine, first.Instance})
 	}
 
@@ -77,7 +79,8 @@ func (r Renderer) Found(ctx context.Context, c renderer.Cluster) error {
 		return err
 	}
 
-	// Patroni first starts the server with any higher limits that are recorded in the data; see lowered.go.
+	// If the data records higher limits than the configured ones, Patroni has started the server with those (see lowered.go). The configured limits
+	// then take effect only after a restart.
 	return switchover{Renderer: r}.restartPending(ctx, primary)
 }
 
@@ -104,10 +107,11 @@ func (r Renderer) keepOnlyFirstData(ctx context.Context, c renderer.Cluster, fir
 	if err != nil {
 		return err
 	}
-	if found.system == "" {
+	if found.system == "" { // every PostgreSQL database has a system identifier
 		return fmt.Errorf("the restored volume has no database in %s. Check that data_path and the path of the volume are as at that time", dataDir(c.App))
 	}
 
+	// Patroni starts as soon as the file startPath exists, so the script below deletes nothing in that case.
 	for _, peer := range c.Running() {
 		outdated := dataDir(c.App)
 		if peer.Instance == first.Instance {
