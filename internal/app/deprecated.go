@@ -86,8 +86,9 @@ func convertUpstreams(upstreams map[string]map[string]any) {
 	}
 }
 
-// convertSuspension converts the value of KeySuspension, which holds the settings to restore on a suspended instance. It adds the instance's MAC addresses
-// to these settings: format 0 left them on the suspended instance, but a resumed update changes them.
+// convertSuspension converts the value of KeySuspension. An update suspends an old instance by stopping it and taking away some of its settings, and this tag
+// saves them for a rollback. Format 0 saved only boot.autostart of the configuration, and left the MAC addresses on the instance. They are added to the saved
+// settings, because continuing that update now changes them.
 func convertSuspension(held map[string]any, config map[string]string) {
 	autostart, ok := held["autostart"]
 	if !ok {

@@ -15,7 +15,7 @@ import (
 // This file implements `homelabops history NAME ENTRY`. It restores nothing itself. It prints the configuration edits that make the next apply return
 // the workload to the images and data of a restore point or backup.
 
-// restoreInstructions lists the edits that restore an entry of the history.
+// restoreInstructions lists the edits that restore an entry of the history, which is a restore point or a backup.
 type restoreInstructions struct {
 	historyEntry
 	Owner string `json:"owner"`
@@ -67,7 +67,7 @@ func (s server) restoreInstructions(ctx context.Context, name, chosen string) (r
 
 // appsOf returns the workload's Apps, with their images and versions, as they were at the time of an entry.
 func (p workloadHistory) appsOf(ctx context.Context, e historyEntry) (all []restore.App, err error) {
-	if e.point != nil {
+	if isRestorePoint := e.point != nil; isRestorePoint {
 		return e.point.Apps, nil
 	}
 
@@ -102,6 +102,7 @@ func (w *restoreInstructions) addImageSteps(r replica, pastApp restore.App, remo
 		w.addStep("In the resource with name = %q, set `image = %q`. It now has %q.", r.Tags.App, pastApp.Image, currentImage)
 	}
 
+	// If the configuration states the version in an argument of its own, that argument must go back too.
 	versionDiffers := pastApp.Version != "" && pastApp.Version != currentVersion
 	if versionArgument := r.followSettings().versionArgument; versionArgument != "" && versionDiffers {
 		argument := "version"

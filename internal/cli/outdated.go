@@ -108,14 +108,14 @@ func (s server) findUpdates(ctx context.Context, chosen replicas) []update {
 	rateLimitErrs := map[string]error{}
 	for _, r := range chosen.onePerApp() {
 		var found []update
-		running, err := s.imageOf(r)
+		running, err := s.imageOf(r) // nil after an error, and if there is nothing to check
 		if running != nil {
-			server := running.source.Name.Server
-			if err = rateLimitErrs[server]; err == nil {
+			registryURL := running.source.Name.Server
+			if err = rateLimitErrs[registryURL]; err == nil {
 				found, err = running.updates(ctx, chosen)
 			}
 			if errors.Is(err, registry.ErrRateLimit) {
-				rateLimitErrs[server] = err
+				rateLimitErrs[registryURL] = err
 			}
 		}
 		if err != nil {
@@ -168,8 +168,8 @@ func (s server) imageOf(r replica) (*runningImage, error) {
 	}
 
 	registryName.Reference = ref.Tag
-	source, _ := follow.SourceOf(s.Engine, name, appType)
-	source.Name = registryName // look up the tag, even if the name also pins a digest
+	source, _ := follow.SourceOf(s.Engine, name, appType) // the image is already known to be in a registry
+	source.Name = registryName                            // look up the tag, even if the name also pins a digest
 	rules := versionRules{typePolicy: appType.Type().Versions, databasePolicy: database.Policy()}
 	return &runningImage{replica: r, tag: ref.Tag, source: source, rules: rules, registry: s.Engine.Registry}, nil
 }
@@ -201,7 +201,7 @@ func (i runningImage) updates(ctx context.Context, others replicas) (all []updat
 // checkMovedTag returns the update to the build that the tag now points to, or the zero update if the tag has not moved. It may return
 // both an update and an error, if the tag has moved but its new build could not be read. others must include the replicas of the same stack.
 func (i runningImage) checkMovedTag(ctx context.Context, others replicas) (update, error) {
-	if i.Tags.Digest == "" {
+	if i.Tags.Digest == "" { // i.Tags is the provider's metadata on the instance, and has nothing to do with image tags
 		return update{}, errors.New("its instance doesn't record which build of the tag it has")
 	}
 	present, latest, moved, err := i.source.Moved(ctx, i.Tags.Digest)
@@ -214,6 +214,7 @@ func (i runningImage) checkMovedTag(ctx context.Context, others replicas) (updat
 	u.Available = latest.String()
 	u.HasTagMoved = true
 	if err == nil {
+		// Whether a plan holds the build back also depends on whether any service of the workload has data.
 		hasData := slices.ContainsFunc(others, func(r replica) bool { return r.workloadName() == i.workloadName() && r.hasData() })
 		m := movedTag{
 			followSettings: i.followSettings(), running: present, latest: latest, lastUpdate: app.LastUpdateOf(i.Config), rules: i.rules, hasData: hasData,

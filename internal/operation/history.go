@@ -17,7 +17,8 @@ import (
 // This file reads and writes the history of a workload's data: the record of which image builds have run on it. Volumes outlive their instances, so a
 // later creation uses the history to choose a build that can open the data.
 
-// mayOmitServices is the argument of Engine.RecordBuilds that keeps it from marking the services that don't run as removed.
+// mayOmitServices is a value for the argument `complete` of Engine.RecordBuilds. It says that the workload may have services that don't run now, so that
+// RecordBuilds doesn't mark those as removed.
 const mayOmitServices = false
 
 // recordInterruptedBuilds records the builds that an interrupted creation has run on the data. It must precede the rollout, which may delete the
@@ -75,7 +76,7 @@ func observeAll(ctx context.Context, e *rollout.Engine, names []string) (all []i
 }
 
 // chooseBuildForData chooses the build with which a new App starts on existing data. It runs after restoreBackup, because restored volumes bring their
-// own history. For a stack it only reports warnings: a stack has chosen its builds earlier, because they determine its volumes.
+// own history. For a stack it only reports warnings: a stack has chosen its builds earlier, because the VOLUMEs of its images determine its volumes.
 func chooseBuildForData(ctx context.Context, o *operation) error {
 	if o.Stack != nil {
 		o.Warnings.Add(o.Stack.HeldWarnings...) // about images that keep their build although their tag has a newer one
@@ -104,7 +105,8 @@ func checkBuildForData(ctx context.Context, e *rollout.Engine, goal Goal) (all [
 	return all, err
 }
 
-// recordBuilds adds the builds that run after the rollout to the history, unless the apply has lost its lock.
+// recordBuilds adds the builds that run after the rollout to the history, unless the apply has lost its lock. It never fails the apply: its own failure is a
+// warning after a committed rollout, and is ignored otherwise.
 func recordBuilds(ctx context.Context, o *operation) error {
 	if errors.Is(o.Err, lease.ErrLost) {
 		return nil
@@ -113,7 +115,7 @@ func recordBuilds(ctx context.Context, o *operation) error {
 	defer stop()
 
 	images := map[string]string{}
-	w := o.workload(images)
+	w := o.workload(images)           // w refers to the map, which is filled below
 	w.Folders = o.markedSharedFolders // the history also lists the stack's folders in shared storage
 	for n, result := range o.Results {
 		w.Apps = append(w.Apps, result.App)
@@ -122,7 +124,8 @@ func recordBuilds(ctx context.Context, o *operation) error {
 		}
 	}
 
-	err := retry.WhileTemporary(ctx, o.engine.Clock, func() error { return o.engine.RecordBuilds(ctx, w, o.Committed) })
+	hasAllServices := o.Committed
+	err := retry.WhileTemporary(ctx, o.engine.Clock, func() error { return o.engine.RecordBuilds(ctx, w, hasAllServices) })
 	if err != nil && o.Committed {
 		o.Warnings.Add(historyWarning(err))
 	}

@@ -14,7 +14,8 @@ import (
 )
 
 // This file hands images and data from a destroyed workload to the next one that is created. A destroy keeps images on the server, so that the creation
-// doesn't depend on a registry. Rename passes the data on to a workload with another name.
+// doesn't depend on a registry. To "keep" an image is to give it an alias that protects it from deletion. Rename passes the data on to a workload with
+// another name.
 
 // Successor is the workload that Terraform creates right after a destroy when it replaces a resource.
 type Successor struct {
@@ -98,7 +99,7 @@ func useKeptImages(ctx context.Context, o *operation) (err error) {
 		o.engine, err = o.engine.WithKeptImages(ctx, o.workload(nil))
 		return err
 	})
-	o.recoveryJob.Engine = o.engine
+	o.recoveryJob.Engine = o.engine // the restore of a backup must use the new engine too
 	return failureBeforeChange(o.owner(), "find its images", err)
 }
 
@@ -111,9 +112,9 @@ func releaseImages(ctx context.Context, o *operation) error {
 }
 
 // Rename gives a workload that is about to be created the data that it had under its previous name. It holds the locks of both names, and reports
-// whether there was any such data. Errors contain a *rollout.Failure.
+// whether it has taken over any such data completely. Errors contain a *rollout.Failure.
 func Rename(ctx context.Context, e *rollout.Engine, r rollout.Renaming) (renamed bool, err error) {
-	for _, name := range slices.Sorted(slices.Values([]string{r.From, r.To})) {
+	for _, name := range slices.Sorted(slices.Values([]string{r.From, r.To})) { // always lock in the same order
 		var release func()
 		e, ctx, release, err = e.LockOwner(ctx, name)
 		if err != nil {

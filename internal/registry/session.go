@@ -33,7 +33,7 @@ var digestPattern = regexp.MustCompile(`^(sha256:[0-9a-f]{64}|sha512:[0-9a-f]{12
 type session struct {
 	client *http.Client
 	base   *url.URL // the repository's URL in the API
-	cache  string   // see Client.Cache
+	cache  string   // the folder for cached downloads; see Client.Cache
 }
 
 // openSession authenticates with the registry for read access to the image's repository.
@@ -93,7 +93,8 @@ func (s *session) sendTo(ctx context.Context, method, location string) (http.Hea
 	return response.Header, body, err
 }
 
-// read downloads and decodes a manifest or a blob, and returns its digest. If the reference is a digest, read verifies the content against it.
+// read downloads a manifest or a blob, decodes its JSON into the value into, and returns its digest. reference is a tag or a digest. If it is a digest, read
+// verifies the content against it.
 func (s *session) read(ctx context.Context, kind, reference string, into any) (string, error) {
 	body, err := s.get(ctx, kind, reference)
 	if err != nil {
@@ -108,7 +109,7 @@ func (s *session) read(ctx context.Context, kind, reference string, into any) (s
 	if strings.HasPrefix(reference, "sha512:") {
 		digest = fmt.Sprintf("sha512:%x", sha512.Sum512(body))
 	}
-	if strings.Contains(reference, ":") && digest != reference {
+	if isDigest := strings.Contains(reference, ":"); isDigest && digest != reference {
 		return "", fmt.Errorf("%w: the content doesn't match the digest %s", ErrInvalid, oneLine(reference))
 	}
 

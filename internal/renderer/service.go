@@ -34,7 +34,8 @@ type CommonVolume struct {
 	Folder string
 	// File is set if only a single file of the volume is mounted, the one at OnlyFile.
 	File bool
-	// Adopts is a path in the volume to which the old instance's file at the mount path is copied. It is empty if nothing is copied.
+	// Adopts is set if an earlier release of the provider kept the mounted file inside the instance. It is the path in the volume to which that file is
+	// copied. It has nothing to do with adopt_folders.
 	Adopts string
 	// Modes holds the local permissions of Files and of their folders, keyed by path. They apply only to entries that are newly created.
 	Modes map[string]Mode
@@ -107,7 +108,7 @@ func (a App) Reveal(texts ...string) []string {
 }
 
 // Reveal fills in the secrets in the Spec of a stack's service. Call it only after the hashes have been computed. Environment variables that contain a
-// secret or a line break are moved from Config to Hidden.
+// secret or a line break are moved from Config to Hidden, which a new instance gets but a plan never compares.
 func (s *Spec) Reveal(a App) {
 	if a.Config[app.KeyStack] == "" {
 		return
@@ -154,5 +155,6 @@ func (a App) revealHooks(hooks []launcher.Hook) (all []launcher.Hook) {
 func (s Spec) SetsForService(key string) bool {
 	name, isVariable := strings.CutPrefix(key, "environment.")
 	_, hidden := s.Hidden[name]
-	return (isVariable && hidden) || (key == HomeKey && s.Hidden != nil && s.Container.User != "")
+	isService := s.Hidden != nil // Reveal creates the map for every service of a stack
+	return (isVariable && hidden) || (key == HomeKey && isService && s.Container.User != "")
 }

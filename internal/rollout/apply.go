@@ -11,7 +11,8 @@ import (
 )
 
 // This file has the entry points of a rollout, and the driver that takes a group of Apps through its phases: prepare, stop, save, start and commit.
-// The work of each phase is defined by the group's strategy; see strategy.go. A run is the part of the rollout that changes one App.
+// The group's strategy defines each phase as a list of stages, which are functions that act on the Apps; see strategy.go. A run is the part of the
+// rollout that changes one App.
 
 // Apply changes an App to its desired state. Errors are of type *Failure.
 func (e *Engine) Apply(ctx context.Context, want plan.Request) (Result, error) {
@@ -157,7 +158,8 @@ func (d *driver) afterSave(ctx context.Context) error {
 // start brings the new instances into service.
 func (d *driver) start(ctx context.Context) error { return d.runOrRollBack(ctx, d.strategy.Start) }
 
-// commit is the point of no return. Replicas that are replaced strictly one at a time have already committed individually.
+// commit makes the new instances final, so an error here is not passed to runOrRollBack. Replicas that are replaced strictly one at a time have already
+// committed individually.
 func (d *driver) commit(ctx context.Context) error {
 	_, err := runStages(ctx, d.group.runs, d.strategy.Commit...)
 	return err
@@ -190,6 +192,7 @@ func (d *driver) rollBackOnError(ctx context.Context, err error) error {
 
 // end completes the results with the final state of each App. outcome is the error of the rollout, if any.
 func (d *driver) end(ctx context.Context, outcome error) ([]Result, error) {
+	// Rolling back an interrupted update may have left Apps stopped.
 	d.engine.restartRestored(ctx, d.group, d.wants, d.restoredApps, outcome)
 
 	var reads sync.WaitGroup // concurrent reads share their list requests
@@ -203,7 +206,7 @@ func (d *driver) end(ctx context.Context, outcome error) ([]Result, error) {
 }
 
 // trySkipSettling reports whether err is a cancellation that arrived after the last promotion. Such a cancellation causes no rollback. Instead,
-// trySkipSettling drops the remaining settle steps (the monitoring after a promotion) and adds a warning to the run that returned err.
+// trySkipSettling drops the remaining settle steps (the monitoring after a promotion) and adds a warning to failed, the run that returned err.
 func (g *group) trySkipSettling(ctx context.Context, failed *run, err error) bool {
 	isNotServingYet := func(r *run) bool {
 		hasClosedPorts := r.closed

@@ -24,9 +24,9 @@ import (
 // Software often needs a published port in order to start, so the ports stay reachable from "gated" instances: those that an update has started and
 // that have no clients yet. A tag on each instance (launcher.ClosedPorts) lists its closed ports and the addresses that may still reach them.
 //
-// In a run, r.closed means that the App's ports may be closed. r.keepsPorts means that the old instance passes its port forwarding on to the new
-// one, which gets clients as soon as it listens. A relay is a proxy device that carries a published port's connections. rep.Current is a replica's
-// instance from before the update.
+// In a run, r.closed means that the App's ports may be closed. The exception to closing is r.keepsPorts: the old instance passes its NAT rules on to the
+// new one, which gets clients as soon as it listens. That is unrelated to a "kept" instance, which is one that the update doesn't replace. A relay is a proxy
+// device that carries a published port's connections without NAT. rep.Current is a replica's instance from before the update.
 
 // maxClosedRange is the size of the largest port range that stays reachable from gated instances. It is limited because each port needs a rule.
 const maxClosedRange = 32
@@ -56,6 +56,7 @@ func closePorts(r *run, ctx context.Context) error {
 	if r.want.StaysOpen { // the service keeps running and serving during the update
 		return nil
 	}
+	// Where possible, new connections wait during the downtime instead of being refused.
 	r.makeClientsWait(ctx, r.continuingInstances(func(rep *replica) *inventory.Instance { return rep.Current })...)
 
 	r.closed = true
@@ -88,8 +89,8 @@ func closeKeptPorts(r *run, ctx context.Context) error {
 		}
 
 		tag := r.closedPortsTag(rep)
-		hasNATHelper := container.CanHoldClients(i.Config) // the helper process that acts on the tag
-		if tag == "" || rep.Action == plan.Remove || !hasNATHelper {
+		obeysTag := container.CanHoldClients(i.Config) // the instance has the process on the server that turns the tag into firewall rules
+		if tag == "" || rep.Action == plan.Remove || !obeysTag {
 			continue
 		}
 		err := retry.WhileTemporary(ctx, r.Clock, func() error {
@@ -145,7 +146,8 @@ func (r *run) isGated() bool {
 // gatedWithoutPorts returns the IPv4 addresses of the group's gated instances that publish no ports, and so have no tag of their own.
 func (g *group) gatedWithoutPorts() (all []netip.Addr) {
 	for _, r := range g.runs {
-		if !g.isJoint() || !r.isGated() || len(r.want.App.Ports) > 0 {
+		stopsTogether := g.isJoint()
+		if !stopsTogether || !r.isGated() || len(r.want.App.Ports) > 0 {
 			continue
 		}
 		for _, rep := range r.replicas {
@@ -172,7 +174,7 @@ func openPorts(r *run, ctx context.Context) error {
 		}
 		return failedTo("open its ports", r.router.OpenPorts(ctx))
 	})
-	r.closed = err != nil
+	r.closed = err != nil // after an error, some ports may still be closed
 	return err
 }
 
@@ -192,7 +194,8 @@ func reopenRunning(b *rollback, ctx context.Context) error {
 	for _, rep := range b.replicas {
 		keptRunning := rep.Current != nil && rep.Current.Running() && !rep.paused && !rep.requested.stop // paused: stopped, but not replaced
 		if b.closed && keptRunning {
-			_ = b.router.CloseRelays(ctx, rep.Current) // this releases the clients that were made to wait
+			// Closing the relays first releases the clients that were made to wait. The ports are reopened even if that fails.
+			_ = b.router.CloseRelays(ctx, rep.Current)
 			b.reopenPorts(ctx, rep.Current)
 		}
 	}

@@ -18,12 +18,15 @@ import (
 //
 // A "kept" instance is one that the rollout doesn't replace. It may still be stopped and started again with the others, which sets rep.paused.
 // rep.Current is a replica's instance from before the update, and rep.next the one that serves afterwards. through(r, step) returns a function that
-// runs a replica's steps up to and including step. r.turn orders the Apps: its RecordReady unblocks the Apps that are waiting for this one.
+// runs a replica's steps up to and including step. r.forEachReplica(ctx, n, action, do) calls do for the replicas with that action, n at a time.
+//
+// r.turn orders the Apps within a stage: its RecordReady unblocks the Apps that are waiting for this one. Apps stop before the Apps that they depend on
+// (their upstreams), and start after them.
 
 // createAll creates the App's new instances, without starting them, while the old ones still serve.
 func createAll(r *run, ctx context.Context) error {
 	g := r.group
-	first := g.newInstances()[0]
+	first := g.newInstances()[0] // the rollout's ID is derived from the group's first new instance, so every App computes the same one
 	g.rolloutID = inventory.GroupTag(first.run.id, first.rep.Instance, first.rep.Generation)
 	for _, rep := range r.replicas {
 		rep.point = g.Point
@@ -46,8 +49,8 @@ func createAll(r *run, ctx context.Context) error {
 	})
 }
 
-// stopAll stops all instances of an App, including the kept ones. If the App has a single instance, the stop of the Apps that it depends on
-// and the snapshots for the restore point proceed as soon as its program has exited, without waiting for Incus to finish the stop.
+// stopAll stops all instances of an App, including the kept ones. Two things wait for that: the stop of its upstreams, and the snapshots for the restore
+// point. If the App has a single instance, both proceed as soon as its program has exited, without waiting for Incus to finish the stop.
 func stopAll(r *run, ctx context.Context) error {
 	if len(r.replicas) == 1 && (len(r.turn.Upstreams) > 0 || r.group.earlySnapshots != nil) {
 		r.replicas[0].onExit = func() {
@@ -59,7 +62,7 @@ func stopAll(r *run, ctx context.Context) error {
 	if err := r.stopInstances(ctx); err != nil {
 		return err
 	}
-	r.group.earlySnapshots.recordExit(ctx, r)
+	r.group.earlySnapshots.recordExit(ctx, r) // does nothing if earlySnapshots is nil
 	return nil
 }
 
@@ -126,7 +129,7 @@ func startAll(r *run, ctx context.Context) error {
 			}
 			rep.resume(now)
 		}
-		if rep.staysInPlace() {
+		if rep.staysInPlace() { // the kept instance has steps of its own: an in-place update or a start
 			if err := r.takeForward(ctx, rep); err != nil {
 				return err
 			}
@@ -187,7 +190,7 @@ func promoteAll(r *run, ctx context.Context) error {
 		}
 	}
 
-	if err := awaitKeptPages(r, ctx); err != nil {
+	if err := awaitKeptPages(r, ctx); err != nil { // the kept instances must also still serve their web pages
 		return err
 	}
 	if err := r.forEachReplica(ctx, createParallel, plan.Replace, through(r, plan.Promote)); err != nil {
@@ -246,7 +249,8 @@ func settleAll(r *run, ctx context.Context) error {
 // that still runs and reports the failure. restoreVolumes alone would be slower, because it stops one instance at a time.
 func stopKept(b *rollback, ctx context.Context) error {
 	for _, rep := range b.replicas {
-		if b.want.KeepsRunning && b.group.mayHaveJournal && rep.Current != nil {
+		tookRestorePoint := b.group.mayHaveJournal
+		if b.want.KeepsRunning && tookRestorePoint && rep.Current != nil {
 			rep.paused = true // restart it, because it may have cached data that the rollback discards
 		}
 		if rep.paused {

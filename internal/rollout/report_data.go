@@ -43,7 +43,8 @@ func (g *group) dataTexts(done restore.Outcome) (all []string) {
 func (g *group) outsideData() []string {
 	outside := slices.Clone(g.ExcludedVolumes)
 	for _, r := range g.runs {
-		outside = slices.Concat(outside, r.want.Neighbours.Stores, r.want.App.Container.Options.WrittenShares())
+		dataOfOtherStacks := r.want.Neighbours.Stores
+		outside = slices.Concat(outside, dataOfOtherStacks, r.want.App.Container.Options.WrittenShares())
 		for name, device := range r.want.App.Devices {
 			if app.HasDataDisk(map[string]map[string]string{name: device}) {
 				outside = append(outside, device["source"])
@@ -107,7 +108,7 @@ func neighbourTexts(all []*rollback) []string {
 // hasRestoredVolumes reports whether the rollback of this replica has returned its volumes to their state before the update.
 func (u *undo) hasRestoredVolumes() bool {
 	wasStoppedForSnapshot := u.rep.Steps.Has(plan.SnapshotOld) && u.rep.requested.stop
-	// Volumes that move to another pool or node are copied, so their originals keep the earlier data.
+	// The earlier data is back either from snapshots, or because the update has only run on copies of the volumes in another pool or on another node.
 	return u.isOldResumed && wasStoppedForSnapshot && (len(u.rep.point.Volumes) > 0 || u.volumeSet.Moves())
 }
 
@@ -132,12 +133,14 @@ func OtherWriters(apps []Planned) string {
 	for _, a := range apps {
 		names = append(names, a.Want.App.Name)
 		writers = append(writers, a.Want.Neighbours.Clients...)
+		// A rollback restores volumes, the data of the upstreams with restore = true (Owned), and some root disks.
 		hasData = hasData || len(a.Want.App.Volumes)+len(a.Want.App.Owned()) > 0 || a.Want.RootDisk != plan.LeaveDisk
 	}
 	if !hasData {
 		return ""
 	}
 
+	// Add the Apps outside the group that depend on one of its Apps.
 	isInGroup := func(name string) bool { return slices.Contains(names, name) }
 	for _, raw := range apps[0].Seen.Project.Instances {
 		name := raw.Config[app.KeyApp]

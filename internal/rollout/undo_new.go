@@ -20,6 +20,9 @@ import (
 //
 // u.new and u.old are the replica's new and old instance, and either may be nil. u.run and u.rep are nil in a destroy. A "leftover" is a new instance
 // from an earlier, interrupted apply. u.router switches the App's published ports, its endpoint (its stable address) and its dependent Apps.
+//
+// "Failed data" is what the new version has written, and the rollback discards. "Found data" is what was already in the volumes when a replica without
+// an old instance started, because a deleted App had left it there. u.foundDataPoint has the snapshots of the found data.
 
 // demote tags the new instance as a candidate again. If the rollback is interrupted before deleting it, the next apply won't mistake it for
 // the active instance. Dependent Apps keep using it until the old instance serves again.
@@ -34,7 +37,8 @@ func (u *undo) demote(ctx context.Context) error {
 			return err
 		}
 	}
-	_ = u.volumeSet.SetCopyPhase(ctx, app.Candidate) // a failure is harmless, because the copied volumes are deleted soon
+	// If the update has copied volumes to another pool or node, demote the copies too. A failure is harmless, because they are deleted soon.
+	_ = u.volumeSet.SetCopyPhase(ctx, app.Candidate)
 	return nil
 }
 
@@ -59,10 +63,11 @@ func (u *undo) routeBack(ctx context.Context) error {
 	return u.router.Withdraw(ctx, u.newOrStub())
 }
 
-// withdrawNew replaces routeBack if the old instance is gone, or can't start until the new one is removed. A failure to update a dependent App must
-// not block that, so it is only a warning.
+// withdrawNew is used instead of routeBack if the old instance is gone, or can't start until the new one is removed. A failure to update a dependent App
+// must not block the removal, so it is only a warning.
 func (u *undo) withdrawNew(ctx context.Context) error {
-	// In a joint rollout, which stops all Apps together, closePortsAgain has already made the clients wait.
+	// No instance serves until the old one runs again, so make new connections wait instead of failing. In a joint rollout, which stops all Apps
+	// together, closePortsAgain has already done that.
 	if u.run != nil && !u.run.group.isJoint() && u.oldStoppedForNew() && u.newMayHaveServed() {
 		u.run.makeClientsWait(ctx, u.newOrStub())
 	}
@@ -125,7 +130,10 @@ func (u *undo) removeMember(ctx context.Context) error {
 	return u.run.members.Leave(ctx, u.new.Tags.Replica, u.new)
 }
 
-// haltNew stops the new instance. It shuts the instance down cleanly if its writes remain in use or are saved, and otherwise kills it.
+// haltNew stops the new instance. It kills the instance, unless its writes still matter and so need a clean shutdown. They matter in two cases:
+//
+//   - Clients may have written data that the rollback discards (mayHaveClientWrites), which saveFailedData can keep as a restore point.
+//   - The instance has served beside the old one in an App that continues to exist, so no data is restored and its writes stay in use.
 func (u *undo) haltNew(ctx context.Context) error {
 	writesRemain := u.newHasServed() && !u.oldStoppedForNew() && (u.run == nil || !u.run.createsApp())
 	if u.new.Running() && (u.mayHaveClientWrites || writesRemain) {
@@ -140,7 +148,8 @@ func (u *undo) discardsData() bool {
 	return (u.old == nil && u.foundDataPoint.Name != "") || (u.oldStoppedForNew() && len(u.old.Mounts) > 0)
 }
 
-// mustSaveFailedData reports whether the data that the rollback discards must first be saved as a restore point.
+// mustSaveFailedData reports whether the data that the rollback discards must first be saved as a restore point. That is the case if the new instance may
+// have run on the data, unless the user has set keep_failed_data = false, or the instance ran on copies that are kept anyway.
 func (u *undo) mustSaveFailedData() bool {
 	if u.new == nil || !u.discardsData() {
 		return false
@@ -184,10 +193,11 @@ func (u *undo) saveFailedData(ctx context.Context) error {
 // restoreFoundData restores the data that was already in a new replica's volumes, unless the replica has received traffic in this apply. It must run
 // before the instance is deleted: if this apply is interrupted, the next one finds the snapshot's name in the instance's tags.
 func (u *undo) restoreFoundData(ctx context.Context) error {
-	if u.rep == nil || u.rep.found.Name == "" { // an earlier apply has taken the snapshots
+	if u.rep == nil || u.rep.found.Name == "" { // this apply has taken no snapshots, so they are from an earlier one
 		return u.pointStore().RestoreFoundData(ctx, &u.foundDataPoint, u.new, nil)
 	}
 
+	// DecideFailedData leaves the data as it is if the replica has served clients. The user is then told how to get the found data back.
 	failed := restore.FailedRun{Inherited: true, Served: u.router.MayHaveServed(u.newOrStub().Name)}
 	switch {
 	case restore.DecideFailedData(failed) != restore.LeaveFailedData:

@@ -17,8 +17,9 @@ import (
 // u.old and u.new are the replica's old and new instance, and u.task.Current is the old instance as it was before the update. An update "suspends" an
 // old instance when it stops the instance and frees its volumes and addresses for the new one.
 
-// startOld starts an old instance that was stopped after the new one was promoted, and waits until it is healthy. A failure is ignored if this
-// rollback only cleans up after an earlier apply, and the current apply is about to replace the instance anyway.
+// startOld starts an old instance that was stopped after the new one was promoted, and waits until it is healthy. Unlike in resumeOld, the instance was not
+// suspended. A failure is ignored if this rollback only cleans up after an earlier apply (isLeftover), and the current apply is about to replace the instance
+// anyway.
 func (u *undo) startOld(ctx context.Context) error {
 	_, err := u.startAndAwaitOld(ctx)
 	aboutToBeReplaced := u.isLeftover && u.rep.Candidate == nil && u.rep.stage == untouched && u.rep.Creates()
@@ -34,13 +35,13 @@ func (u *undo) startAndAwaitOld(ctx context.Context) (time.Time, error) {
 	now, since, err := u.run.startOldVersion(ctx, u.old)
 	if err == nil {
 		u.old = now
-		u.requested.stop = false
+		u.requested.stop = false // the instance no longer counts as stopped by the update
 		u.isOldResumed = true
 	}
 	return since, err
 }
 
-// announceOld gives dependent Apps the addresses of both instances, because either can be the leader during the switchover.
+// announceOld gives dependent Apps the addresses of both instances of a database, because either can be its leader while that role moves back.
 func (u *undo) announceOld(ctx context.Context) error {
 	u.router.KeepAnnounced(u.new)
 	return u.router.Add(ctx, u.old)
@@ -53,7 +54,7 @@ func (u *undo) restoreData(ctx context.Context) error {
 		return fmt.Errorf("could not stop %s: %w", u.old.Name, err)
 	}
 	if u.oldDisposition >= plan.Removed { // its replica is being removed, or its App destroyed
-		return u.pointStore().RestoreOldData(ctx, u.old, nil)
+		return u.pointStore().RestoreOldData(ctx, u.old, nil) // without a volume set, a missing snapshot is only a warning
 	}
 	return u.pointStore().RestoreOldData(ctx, u.old, u.volumeSet)
 }
@@ -79,7 +80,7 @@ func (u *undo) resumeOld(ctx context.Context) error {
 		if err := u.pointStore().Start(ctx, []*inventory.Instance{u.old}); err != nil {
 			u.log(ctx, "could not start "+u.old.Name, map[string]any{"error": err.Error()})
 		}
-		u.old.State = inventory.Stopped
+		u.old.State = inventory.Stopped // it has passed no health gate, so routeToOld must not send it traffic
 		u.isOldResumed = true
 		return nil
 	}
@@ -104,10 +105,10 @@ func (u *undo) routeToOld(ctx context.Context) error {
 func (u *undo) deleteSnapshots(ctx context.Context) error {
 	u.volumeSet.DeleteCopies(ctx)
 
-	// point.ApplyID is set if this apply has taken snapshots of the replica alone. An interrupted apply has done so if it left the old instance suspended,
-	// unless that was for the restore point of a whole group, which SuspendedFor then names.
+	// Delete snapshots only if an update of this replica alone has taken them. Otherwise, any with the expected name may belong to an earlier restore point.
+	// Such an update is either this apply, which then sets point.ApplyID, or an interrupted one that has left the old instance suspended. SuspendedFor is
+	// not empty if that suspension was for the restore point of a whole group instead.
 	if old := u.task.Current; u.rep.point.ApplyID == "" && (!old.Suspended || old.SuspendedFor() != "") {
-		// No update of this replica alone has taken snapshots, so any that have the expected name may belong to an earlier restore point.
 		return nil
 	}
 	return u.pointStore().DeleteBefore(ctx, u.old, u.volumeSet)
@@ -115,8 +116,8 @@ func (u *undo) deleteSnapshots(ctx context.Context) error {
 
 var errNoPrevious = errors.New("the previous configuration is unknown")
 
-// reloadPrevious restores the previous files of an instance. It also restores the previous upstream addresses, unless the update changed
-// Binding (the settings for rendering the files). In that case, the instance gets the current addresses.
+// reloadPrevious undoes an in-place update of an instance's configuration files. The files can contain the addresses of the Apps that it depends on (its
+// upstreams). These also get their previous values, unless the update changed Binding, the settings for rendering them. The current addresses are used then.
 func (u *undo) reloadPrevious(ctx context.Context) error {
 	r, rep := u.run, u.rep
 	if rep.want.Previous == nil {

@@ -15,9 +15,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// This file finds the instances and volumes that a stack has on offline or evacuated nodes (type StrandedCopy), and decides what a change does with them. The
-// change can abandon a copy, which means continuing without it, and retire it once the node responds again, which deletes its instances. A fence is
-// an Incus profile that keeps abandoned instances from starting; see app.FenceName.
+// This file finds the instances and volumes that a stack has on offline or evacuated nodes, and decides what a change does with them. A "copy" (type
+// StrandedCopy) is everything that the stack has on one such node. The change can abandon a copy, which means continuing without it, and retire it once
+// the node responds again, which deletes its instances.
+//
+// A fence is an Incus profile that can keep the instances on one node from starting after they were abandoned; see app.FenceName. The data node is the
+// node with the stack's local volumes.
 
 // readCopies sets c.Copies to the copies that earlier applies have abandoned, plus those found on nodes that are unavailable now.
 func (c *Cluster) readCopies(
@@ -40,7 +43,8 @@ func (c *Cluster) readCopies(
 
 	for _, n := range c.Nodes {
 		node := n.Name
-		isEvacuated := n.Status == app.NodeEvacuated && c.DataNode != node // skip the data node: the data could move, but the stack could not return
+		// An evacuated data node gets no copy: the data could move to another node, but the stack could not return.
+		isEvacuated := n.Status == app.NodeEvacuated && c.DataNode != node
 		if !c.IsOffline(node) && !isEvacuated {
 			continue
 		}
@@ -63,7 +67,8 @@ func (c *Cluster) readCopies(
 		for _, v := range volumes {
 			if v.Node == node && v.State != volume.Abandoned {
 				nodeCopy.Volumes = append(nodeCopy.Volumes, v.Name)
-				needsCopy = needsCopy || v.State == volume.Superseded // only the instances show that such a volume is outdated
+				// A superseded volume is outdated, but only the stack's instances show that, and not the volume itself.
+				needsCopy = needsCopy || v.State == volume.Superseded
 			}
 		}
 		if isEvacuated {
@@ -110,7 +115,7 @@ func (all Services) anyUnfencedOn(node string, fenced []string) bool {
 	})
 }
 
-// withoutCopies returns a copy of the services that omits the instances on the nodes of the given copies.
+// withoutCopies returns a clone of the services that omits the instances on the nodes of the given copies.
 func (all Services) withoutCopies(copies []StrandedCopy) Services {
 	rest := Services{}
 	for name, s := range all {
@@ -122,7 +127,8 @@ func (all Services) withoutCopies(copies []StrandedCopy) Services {
 			})
 			switch {
 			case len(staying) == len(replica.Instances()) && len(copies) > 0:
-				// An abandoned node may hold the commit of an interrupted rollout, so that rollout counts as not committed.
+				// A rollout records its commit in a tag of one instance, which may be on an abandoned node. An interrupted rollout whose outcome is
+				// therefore unknown counts as not committed.
 				service.Observed.Replicas[key] = s.Observed.WithoutCommit(replica)
 			case len(staying) == len(replica.Instances()):
 				service.Observed.Replicas[key] = replica
@@ -154,13 +160,14 @@ func (p *planner) classifyCopies() {
 		case p.cluster.node(nodeCopy.Node).Status == app.NodeEvacuated: // the instances are stopped, and can be deleted right away
 			p.copiesToAbandon = append(p.copiesToAbandon, nodeCopy)
 			p.copiesToRetire = append(p.copiesToRetire, nodeCopy)
-		default:
+		default: // offline, so its instances can only be deleted by a later apply
 			p.copiesToAbandon = append(p.copiesToAbandon, nodeCopy)
 			p.abandonedNames = append(p.abandonedNames, nodeCopy.Instances...)
 		}
 	}
 }
 
+// recordsOf returns the copies in the form in which they are recorded on the server once they are abandoned.
 func recordsOf(copies []StrandedCopy) []inventory.Abandoned {
 	return mapSlice(copies, func(c StrandedCopy) inventory.Abandoned { return c.Abandoned })
 }

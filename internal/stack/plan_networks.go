@@ -21,11 +21,15 @@ import (
 // This file assigns the services to network bridges, and describes each service to package network: the names that resolve to it, its addresses, and
 // the networks that it may use. A segment is a group of services that share a bridge. A stack with the argument uplink uses an overlay (an OVN network)
 // instead of bridges. A record is the description of a service that the provider stores on its instances.
+//
+// With "fixed addresses", each replica keeps its IP address when its instance is replaced. A stable name is the name of a replica, which likewise outlives
+// its instances. "Pooled" names resolve to all replicas of a service.
 
 // bridges maps the App name of each service to its bridge.
 type bridges map[string]network.Bridge
 
-// main returns the name of the stack's main network, which is the first of its bridges or else n itself. It is the value of the attribute `network`.
+// main returns the name of the stack's main network, which is the first of its bridges or, without bridges, n itself. It is the value of the attribute
+// `network`.
 func (all bridges) main(n network.Network) string {
 	if len(all) > 0 {
 		n = n.ForBridge(slices.MinFunc(slices.Collect(maps.Values(all)), network.Bridge.Compare))
@@ -42,7 +46,7 @@ func (c Change) MainNetwork() string { return c.bridges.main(c.Network) }
 func (all Services) bridges() bridges {
 	found := bridges{}
 	for name, s := range all {
-		if s.Image != "" { // an interrupted creation leaves instances without a record
+		if hasRecord := s.Image != ""; hasRecord { // an interrupted creation leaves instances without a record
 			found[name] = s.Bridge
 		}
 	}
@@ -106,7 +110,8 @@ func (b appBuilder) hasSpareAddresses(s compose.Service) bool {
 	if s.Deploy.StartsFirst {
 		return true
 	}
-	if !b.spansCluster || !s.Deploy.Pooled || s.Deploy.Global || s.Segment.Gateway.IsValid() { // a user-defined subnet may be too small
+	hasUserSubnet := s.Segment.Gateway.IsValid() // such a subnet may be too small for second addresses
+	if !b.spansCluster || !s.Deploy.Pooled || s.Deploy.Global || hasUserSubnet {
 		return false
 	}
 	// Incus changes no network while a node is offline, so a service then only keeps the spare addresses that it already has.
@@ -115,8 +120,8 @@ func (b appBuilder) hasSpareAddresses(s compose.Service) bool {
 
 // networkMember describes the recorded service as a member of its bridge, including its DNS names. first is the name of the service's first instance.
 //
-// The service's aliases resolve to that instance, to the service whose network namespace it joins, or to all of its replicas. If the stack uses fixed
-// addresses, a stable name is used instead of first, so that no name depends on a particular instance.
+// The service's aliases normally resolve to that instance. If the service joins the network namespace of another instance, they resolve to that one, and
+// pooled names resolve to all replicas. With fixed addresses, a stable name is used instead of first, so that no name depends on a particular instance.
 func (r *record) networkMember(first string, seen inventory.App) network.Member {
 	m := network.Member{App: r.Config.App.Name, Bridge: r.Summary.Bridge, Access: r.Access, Names: map[string]string{}}
 	namespaceOwner := r.Config.App.Container.Options.Network.JoinedInstance
@@ -133,17 +138,18 @@ func (r *record) networkMember(first string, seen inventory.App) network.Member 
 	if m.HasSpareAddress && !r.Config.Replicas.PerNode {
 		m.ReservedNames = r.possibleNames()
 	}
-	for n := 1; n < r.Config.Replicas.Count; n++ {
+	for n := 1; n < r.Config.Replicas.Count; n++ { // each replica after the first resolves under its own name
 		name := fmt.Sprint(m.App, "-", n)
 		m.Names[name] = name
 	}
 	for _, alias := range append([]string{first, cmp.Or(r.host(), first)}, r.Aliases...) {
 		m.Names[alias] = cmp.Or(namespaceOwner, first)
-		if m.HasPooledNames { // the name resolves to all replicas
+		if m.HasPooledNames { // a name that maps to itself resolves to all replicas
 			m.Names[alias] = alias
 		}
 	}
-	if namespaceOwner != "" { // other bridges only discover names that are not aliases, so list this one explicitly
+	// With a joined namespace, first is only an alias of the other instance. Other bridges don't discover aliases, so list it for each of its networks.
+	if namespaceOwner != "" {
 		m.Networks = maps.Clone(m.Networks)
 		for name, names := range m.Networks {
 			m.Networks[name] = append(slices.Clone(names), first)

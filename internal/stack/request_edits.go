@@ -12,9 +12,11 @@ import (
 )
 
 // This file determines what each service mounted before the change, so that the old and the new mounts can be compared (see request_remount.go). The
-// old mounts come from the service's instances or, if it has none, from the history that is stored on the volumes.
+// old mounts come from the service's instances or, if it has none, from the history that is stored on the volumes. An entry of that history (plan.Build)
+// records the image and the mounts with which a service last ran.
 
 // findRemounts returns the changed mounts that could cut a service off from its data. It also warns about volumes that are now mounted at a different path.
+// It compares nothing if the change returns to a restore point, or if an image, and with it the list of its VOLUMEs, could not be read.
 func (f facts) findRemounts(wants []plan.Request) (all []remount, warnings app.Warnings) {
 	if f.change.usesRestorePoint() || len(f.imageErrors) > 0 {
 		return nil, nil
@@ -112,7 +114,7 @@ func ownedBy(owner, name string) *renderer.CommonVolume {
 	return &renderer.CommonVolume{Owner: owner, Key: strings.TrimPrefix(name, owner+"-")}
 }
 
-// replicaKeyOf returns the key of the replica whose per-replica volumes the build last mounted, or else the first key.
+// replicaKeyOf returns the key of the replica whose per-replica volumes appear in the history entry last, or else the first key.
 func replicaKeyOf(last plan.Build, a renderer.App, keys []string) string {
 	for _, key := range keys {
 		for _, v := range a.Volumes {
@@ -147,8 +149,8 @@ func repositoryOf(image string) string {
 	return folder + last
 }
 
-// mountedBy returns an App with the volumes that the history entry last mounted and that still exist. It leaves out the volumes that a service other
-// than successor mounts after the change.
+// mountedBy returns an App with the mounts that are recorded in last, an entry of the history. It leaves out the volumes that no longer exist, and those
+// that a service other than successor mounts after the change.
 func (f facts) mountedBy(last plan.Build, successor string, wants []plan.Request) (a renderer.App) {
 	for _, at := range slices.Sorted(maps.Keys(last.Mounts)) {
 		name, subpath, hasSubpath := strings.Cut(last.Mounts[at], "/") // "VOLUME" or "VOLUME/SUBPATH"

@@ -37,7 +37,8 @@ func (f facts) prepareVolumes(want plan.Request, local map[string]map[string]str
 		common.Pool = cmp.Or(f.deployed.volumes[name].Pool, common.Pool)
 
 		copied := f.deployed.copiedDigests(name)
-		// An earlier release kept a writable file in the instance. Adopts is the path in the volume to which the apply copies that file.
+		// An earlier release of the provider kept a writable mounted file in the instance instead of a volume. The apply moves such a file into the
+		// volume, at the path common.Adopts.
 		moved, moves := f.movedFiles.byVolume[name]
 		if moves {
 			copied, common.Adopts = moved.copiedDigests, moved.pathByApp[want.App.Name]
@@ -48,6 +49,7 @@ func (f facts) prepareVolumes(want plan.Request, local map[string]map[string]str
 			request.warnings.Addf(volume.FileKept, "volume %s was imported, so it gets a file of its folder only when you next edit that file.", name)
 		}
 
+		// Write only the files whose digest differs from that of their last copy.
 		common.Copied = map[string]string{}
 		for path, digest := range copied {
 			common.Copied[path] = strings.TrimPrefix(digest, gonePrefix)
@@ -71,8 +73,8 @@ func (f facts) prepareVolumes(want plan.Request, local map[string]map[string]str
 	return request
 }
 
-// changedModes returns the paths in the volume that have become private or public since the last apply. It includes the root of a volume that no
-// instance has used yet.
+// changedModes returns the paths in the volume that need a chmod: those that have become private (unreadable for other users) or public since the last
+// apply, and the root of a volume that no instance has used yet.
 func (d deployed) changedModes(v renderer.CommonVolume) (paths []string) {
 	var before []string
 	for _, s := range d.services {

@@ -17,6 +17,10 @@ import (
 
 // This file describes the stack's folders in shared storage for the apply: which ones it may create, and which data it should find in the others.
 // Each folder carries a mark (an ID and a serial number), from which the apply can tell whether the folder holds the stack's latest data.
+//
+// Shared storage is a place that all nodes can reach, such as an NFS export. It has one folder for each volume, named after the volume's key.
+// f.lastSharedFolders maps each key to the folder last used for it, or to "" for a local volume. A remount is a path in a container whose storage differs
+// before (from) and after (to) the change.
 
 // planShared returns the description of shared storage for deploy.Stack.Shared. It is empty if the stack does not use shared storage.
 func (f facts) planShared(wants []plan.Request, remounts []remount) deploy.Shared {
@@ -34,10 +38,10 @@ func (f facts) planShared(wants []plan.Request, remounts []remount) deploy.Share
 		}
 	}
 
-	arrives := func(s ServiceChange) bool {
+	getsOrMovesReplica := func(s ServiceChange) bool {
 		return len(s.Want.App.Container.Options.SharedVolumes) > 0 && (s.Plan.Has(plan.Create) || s.leavesNode())
 	}
-	shared.HasNewReplica = f.change.priorState == nil || slices.ContainsFunc(f.change.Services, arrives)
+	shared.HasNewReplica = f.change.priorState == nil || slices.ContainsFunc(f.change.Services, getsOrMovesReplica)
 	shared.StartsInstance = f.change.priorState == nil || f.change.GetsNewInstances() || f.change.Repairs() || f.change.usesRestorePoint()
 	return shared
 }
@@ -47,7 +51,7 @@ func (f facts) sharedVolumes(wants []plan.Request, remounts []remount) (all []de
 	folders := f.builder.sharedFolders()
 	for _, key := range slices.Sorted(maps.Keys(folders)) {
 		v := deploy.SharedVolume{Folder: folders[key], DockerName: f.builder.Project.Volume(key).Named, ConfigKey: f.builder.userVolumeName(key)}
-		v.FolderByName = f.builder.folderByName(v.DockerName) // Named is the volume's name in Docker
+		v.FolderByName = f.builder.folderByName(v.DockerName)
 		v.FormerFolders = f.formerFolders(v.Folder)
 		v.Start = f.expectedDataIn(v.Folder, remounts)
 		v.Start.AcceptedMark = f.builder.VolumeSettings[key].AcceptData
@@ -62,7 +66,7 @@ func (f facts) sharedVolumes(wants []plan.Request, remounts []remount) (all []de
 				v.Start.MayBeEmpty = v.Start.MayBeEmpty || slices.Contains(f.builder.Overrides[v.Service].StartEmpty, v.At)
 			}
 		}
-		if v.Service != "" {
+		if isMounted := v.Service != ""; isMounted {
 			all = append(all, v)
 		}
 	}
@@ -86,8 +90,10 @@ func (f facts) expectedDataIn(folder string, remounts []remount) dataloss.Start 
 		if !m.to.inSharedStorage || !app.PathIsWithin(m.to.sharedPath(), folder) {
 			continue
 		}
-		s.GetsCopy = true                        // the user is told to copy the data of the old mount here
-		for _, former := range history.Folders { // a copy under a new key inherits the mark of the old folder
+		// A mount moves into this folder, so the user is told to copy its data here. If the data comes from another folder in shared storage, expect that
+		// folder's mark, unless the mark expected so far is newer or belongs to another volume.
+		s.GetsCopy = true
+		for _, former := range history.Folders {
 			// IsSameOrNewer is true for the mark of the same volume with the same or a higher serial number.
 			isLater := last.Mark == "" || dataloss.ParseMark(former.Mark).IsSameOrNewer(dataloss.ParseMark(last.Mark))
 			if isLater && m.from.inSharedStorage && app.PathIsWithin(m.from.sharedPath(), former.Path) {
@@ -111,9 +117,9 @@ func (f facts) formerFolders(folder string) []string {
 }
 
 // folderByName returns the folder that belongs to a default Docker volume name, such as the folder "uploads" for "shop_uploads". It returns "" if
-// named does not have that form, or if a volume of the stack uses that folder.
-func (b appBuilder) folderByName(named string) string {
-	key, isUsual := strings.CutPrefix(named, b.Input.Name+"_")
+// dockerName does not have that form, or if a volume of the stack uses that folder.
+func (b appBuilder) folderByName(dockerName string) string {
+	key, isUsual := strings.CutPrefix(dockerName, b.Input.Name+"_")
 	folder := path.Join(b.sharedRoot(), compose.VolumeKey(key))
 	if !isUsual || slices.Contains(slices.Collect(maps.Values(b.sharedFolders())), folder) {
 		return ""
@@ -130,6 +136,7 @@ func (f facts) newFolders(wants []plan.Request, volumes []deploy.SharedVolume) (
 		}
 	}
 
+	// A mounted subfolder may be created if its volume's folder may, or if no service has mounted it so far.
 	var present []string
 	for _, s := range f.deployed.services {
 		config, _ := s.Config()

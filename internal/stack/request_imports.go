@@ -28,7 +28,8 @@ func (d dataPath) name() string { return d.service + ":" + d.containerPath }
 // key returns the key of the path's settings in Arguments.VolumeSettings.
 func (d dataPath) key() string { return compose.KeyOf(d.name()) }
 
-// mountedFolder returns the folder that the service mounts, which contains the data path.
+// mountedFolder returns the folder of the volume or the server that the service mounts. d.folder, where the data path is stored, is that folder or lies
+// below it.
 func (d dataPath) mountedFolder() string {
 	return strings.TrimSuffix(d.folder, strings.TrimPrefix(d.containerPath, d.volume.Path))
 }
@@ -111,6 +112,7 @@ func (f facts) withDataChecks(p storagePlan) storagePlan {
 		}
 	}
 
+	// If an import covers a database's folder, the apply must find files there. If none does and the volume is new, the database would start empty.
 	for _, d := range slices.DeleteFunc(f.dataPaths(databaseFolders), f.needsNoImport) {
 		if i := p.importOf(d.location); i != nil {
 			refusal := remount{service: d.service, mountPath: d.containerPath}.refusal(
@@ -130,7 +132,8 @@ func (f facts) needsNoImport(d dataPath) bool {
 	return exists || slices.ContainsFunc(f.builder.Overrides[d.service].StartEmpty, func(at string) bool { return app.PathIsWithin(d.containerPath, at) })
 }
 
-// stepsToImport returns the instructions for importing the Docker volume that contains the data path.
+// stepsToImport returns the instructions for importing the Docker volume that contains the data path. That is the anonymous volume of the innermost VOLUME
+// around the path or, without one, the mounted volume itself.
 func (f facts) stepsToImport(d dataPath) string {
 	name, at := f.builder.userVolumeName(f.composeKeys[d.storageName()]), d.volume.Path
 	for _, inner := range f.nestedImageVolumes() {

@@ -39,14 +39,14 @@ type summary struct {
 	// OwnsShare is set if the service writes to a network share or to shared storage, and no second instance may do so at the same time.
 	OwnsShare bool `json:"owns_share,omitempty"`
 	// Level is the compatibility level at which the Compose files were read, which determines the settings that take effect. Releases up to commit
-	// bb7b1b59 store only the three flags below, each of which means that a certain level was reached.
+	// bb7b1b59 know only the three flags below, each of which means that a certain level was reached. setLevel writes both forms.
 	Level    compose.Level `json:"level,omitempty"`
 	Options  bool          `json:"options,omitempty"`
 	Strict   bool          `json:"strict,omitempty"`
 	Restarts bool          `json:"restarts,omitempty"`
 	// Bridge is the network of the service's instances.
 	Bridge network.Bridge `json:"bridge,omitzero"`
-	// These fields duplicate parts of the record, which cannot be read while the instance's node is offline.
+	// These fields duplicate other parts of the record. While the instance's node is offline, only the summary in the private state can be read.
 	HasFixedAddresses bool     `json:"addressed,omitempty"` // each replica has a fixed address
 	HasPooledDNS      bool     `json:"pooled,omitempty"`    // the service's names resolve to all replicas
 	HasSpareIPs       bool     `json:"spare,omitempty"`     // each replica has a second address, for a new instance beside the old one
@@ -72,7 +72,7 @@ type record struct {
 	PrivatePaths map[string][]string `json:"private,omitempty"`
 	// EnvFileVars lists the names of the variables that came from the .env file.
 	EnvFileVars []string `json:"env,omitempty"`
-	// Config is only trusted if rendering it results in the hashes that the instance is tagged with.
+	// Config is the service's configuration at its last apply. It is only trusted if rendering it results in the hashes that the instance is tagged with.
 	Config storedConfig `json:"config"`
 }
 

@@ -15,7 +15,7 @@ import (
 )
 
 // This file probes a single page. It finds out whether the port speaks HTTP or HTTPS, requests the page, follows its redirects, and records the
-// response in the Page.
+// response in the Page. A Page is both the input and the result: it names the port and the path, and holds what the previous probe found.
 
 // Dial connects to a port of one particular instance. All requests use it, so a redirect can never lead them to another host.
 type Dial func(ctx context.Context, port int) (net.Conn, error)
@@ -117,9 +117,9 @@ func (p Page) request(ctx context.Context, dial Dial, timeout time.Duration) (Pa
 	case firstTry.speaksHTTP(), errors.As(secondErr, new(dialError)): // the second attempt reveals nothing new
 	case errors.As(secondErr, &headerErr) && string(headerErr.RecordHeader[:]) == "HTTP/": // a plain HTTP server has rejected the handshake
 		firstTry.Protocol = HTTP
-	case p.Protocol == Silent, errors.Is(errors.Join(err, secondErr), errNotHTTP): // silent for the second time, or another protocol
+	case p.Protocol == Silent, errors.Is(errors.Join(err, secondErr), errNotHTTP): // no reply in the previous probe either, or a reply in another protocol
 		firstTry.Protocol = NotHTTP
-	default:
+	default: // the port accepts connections but doesn't reply, so the next probe decides
 		firstTry.Protocol = Silent
 	}
 	return firstTry, err

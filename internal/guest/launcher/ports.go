@@ -19,8 +19,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// This file implements the watcher's TCP and HTTP probes. They must give the same results as the probes in package renderer/probe, which the provider runs
-// during a rollout.
+// This file implements the TCP and HTTP probes of the watcher, the background process that runs the health checks inside an instance. They must give the
+// same results as the probes in package renderer/probe, which the provider runs during a rollout.
 
 // ownAddresses returns the addresses at which clients can reach the instance, starting with the address of eth0.
 func ownAddresses() (all []netip.Addr) {
@@ -98,7 +98,7 @@ func probeHTTP(ctx context.Context, own []netip.Addr, request launcher.HTTPGet) 
 	}
 
 	_ = conn.SetReadDeadline(time.Now().Add(launcher.BodyLimit))
-	err = header.discardBody(input)
+	err = header.discardBody(input) // only io.EOF fails the probe; a body that is merely slow runs into the deadline, and is accepted
 	_ = conn.SetReadDeadline(time.Now().Add(shortDelay))
 	_, _ = io.Copy(io.Discard, input) // read the rest, because servers log a client that disconnects early
 

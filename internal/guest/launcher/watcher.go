@@ -24,6 +24,8 @@ import (
 // The watcher is a background process of the launcher, which runs next to the program (process 1). It runs the health checks, publishes their status, and
 // restarts an unhealthy container. Its configuration is a launcher.Watch in one of the instance's tags, which the provider can change at any time. The
 // watcher has no certificate and listens on no port.
+//
+// The status goes to a file, to Incus as the instance's "ready" state, and to the other replicas in a broadcast frame that is called a beacon.
 
 // watcherCommand is the subcommand that runs the watcher.
 const watcherCommand = "watch"
@@ -63,6 +65,7 @@ func runWatcher(s launcher.Settings) {
 	debug.SetGCPercent(10) // by default, the heap would grow to 4 MB
 	// These signals are meant for the program. Catch them instead of using signal.Ignore, which the check commands would inherit.
 	signal.Notify(make(chan os.Signal, 1), unix.SIGHUP, unix.SIGINT, unix.SIGQUIT)
+	// Processes that a check leaves behind become children of the watcher instead of process 1.
 	warnOnError("adopt the orphans of checks", unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0))
 
 	w := &watcher{
@@ -76,7 +79,7 @@ func runWatcher(s launcher.Settings) {
 
 	<-w.watchChanged // the Watch has been read for the first time
 	go w.exchangeBeacons()
-	for !exists(preparedFile) {
+	for !exists(preparedFile) { // the launcher creates this file just before it starts the program
 		time.Sleep(shortDelay)
 	}
 	w.checkForever()
@@ -121,7 +124,9 @@ func (w *watcher) syncWithIncus() {
 		}
 
 		_, status := w.watchAndStatus()
-		if errors.Join(err, reportReady(status == launcher.Healthy && !w.HidesReady)) != nil {
+		// HidesReady is set where `incus cluster restore` would mistake a ready instance for a stopped one.
+		isReady := status == launcher.Healthy && !w.HidesReady
+		if errors.Join(err, reportReady(isReady)) != nil {
 			time.AfterFunc(5*time.Second, w.syncNeeded.wake)
 		}
 		time.Sleep(shortDelay) // an apply writes several tags in a row
@@ -130,6 +135,7 @@ func (w *watcher) syncWithIncus() {
 
 // checkForever runs the health checks in a loop. A launcher.Tracker decides on the status, the interval and restarts.
 func (w *watcher) checkForever() {
+	// "Sick" means that the watcher has restarted the container for being unhealthy, and that no check has passed since.
 	tracker := launcher.Tracker{WasSick: readBackoff().IsSick}
 	output := ""
 	for {
@@ -199,7 +205,7 @@ func writeJSON(file string, value any) error {
 	return os.Rename(file+".new", file)
 }
 
-// backoffFile stores a launcher.Backoff. It is on the root disk, so that it survives a restart.
+// backoffFile stores a launcher.Backoff, which says when the next restart is allowed. It is on the root disk, so that it survives a restart.
 const backoffFile = "/.launcher-restarted"
 
 func readBackoff() (last launcher.Backoff) {

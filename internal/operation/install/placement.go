@@ -84,8 +84,8 @@ func (p placement) state(trusted []string) string {
 	}
 
 	a := p.existingAgents[0]
-	// The agent's settings are compared with the desired ones below. Copy those that must not count as a difference. The digest of the agent's program
-	// counts only if this provider has a build for the node's architecture, because otherwise it could not replace the agent.
+	// The agent's settings are compared with the desired ones below. Copy those that must not count as a difference into p, which is a copy itself. The
+	// digest of the agent's program counts only if this provider has a build for the node's architecture, because otherwise it could not replace the agent.
 	p.settings.Certificate, p.settings.Format = a.Settings.Certificate, a.Settings.Format
 	p.settings.ProgramDigest = a.Settings.ProgramDigest
 	if program, err := binary.For(p.architecture); err == nil {

@@ -15,6 +15,9 @@ import (
 //
 // The decision has three steps: needsBackupList, then choose to pick a backup from that list, and shouldRestore once the backup's manifest has been
 // read.
+//
+// s.Restore is the argument backup.restore: Latest, None, the ID of a backup, or "" if it is not set. s.From is backup.from, another owner whose backups
+// are restored. s.Folders is backup.folders, the folders of the server that backups include.
 
 // groupState holds a group's backup policy and its state on the server.
 type groupState struct {
@@ -60,7 +63,7 @@ func (s groupState) needsBackupList() (bool, error) {
 	switch {
 	case s.isServing, !s.lacksData() && len(s.restoringVolumes) == 0: // there is nothing to restore
 		return false, nil
-	case s.Restore == None && s.lacksData() && len(s.restoringVolumes) > 0:
+	case s.Restore == None && s.lacksData() && len(s.restoringVolumes) > 0: // the group would start on half of a backup
 		return false, validationError("an earlier apply has restored only a part of its data. Set backup.restore = %q, or delete the volumes %s",
 			Latest, describeVolumes(s.restoringVolumes))
 	}
@@ -118,7 +121,7 @@ func (s groupState) shouldRestore(opened *openedBackup) (bool, error) {
 		return false, validationError("%s has %s as a folder, and no volume in its place. Restore it without adopt_folders, and with that path in "+
 			"backup.folders. Then adopt the folder again. If the folder still has its files, backup.restore = %q copies these",
 			opened, s.folderAdoptedSince(opened), None)
-	case len(opened.Volumes) == 0 && len(opened.Folders) > 0: // all volumes were added after the backup
+	case len(opened.Volumes) == 0 && len(opened.Folders) > 0: // the backup has only folders, so the volumes were added later and start empty
 		return false, nil
 	case firstNeeded < 0:
 		return false, validationError("%s has none of its volumes. Use the configuration of that time", opened)

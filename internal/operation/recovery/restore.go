@@ -20,8 +20,8 @@ func (j *Job) groupState() groupState {
 	for _, v := range j.live.Volumes {
 		switch own := j.ownsVolume(v.Identity()); {
 		case own && j.Excludes(v.Config[app.KeyVolume]) && v.Config[app.KeyRestoring] == "":
-			// An excluded volume doesn't have to be consistent with the others, so it doesn't affect the decision.
-		case !own && v.Config[app.KeyInBackup] == "": // the group has not run with this upstream yet
+			// A volume in backup.exclude doesn't have to be consistent with the others, so it doesn't affect the decision.
+		case !own && v.Config[app.KeyInBackup] == "": // an upstream's volume, which gets this tag once the group has run with it
 			s.freshUpstreamVolumes = append(s.freshUpstreamVolumes, v)
 		case v.Config[app.KeyRestoring] != "": // the volume was restored, and no apply has succeeded since
 			s.restoringVolumes = append(s.restoringVolumes, v)
@@ -94,7 +94,7 @@ func (j *Job) restore(ctx context.Context) error {
 			return err
 		}
 	} else if len(s.dataVolumes) == 0 { // the restored folders, if any, are all the data that the group has
-		j.restoredBackup = folders.from
+		j.restoredBackup = folders.from // nil if no folder is restored
 	}
 	return j.publishFolders(ctx, folders)
 }
@@ -106,6 +106,7 @@ func (j *Job) restoreVolumes(ctx context.Context, s groupState, opened *openedBa
 	if err != nil {
 		return err
 	}
+	// Find the volumes that the server still has of services that are no longer configured.
 	ofRemovedServices, err := j.Engine.Volumes(nil).Where(ctx, nil, volume.NamesOf(j.owner()), func(v volume.Stored) bool {
 		return !j.isOwnerConfigured(v.Identity())
 	})
@@ -113,7 +114,8 @@ func (j *Job) restoreVolumes(ctx context.Context, s groupState, opened *openedBa
 		return err
 	}
 
-	// Skip the volumes of upstreams, existing volumes, and excluded volumes that are no longer configured.
+	// Skip the volumes of upstreams, existing volumes, and excluded volumes that are no longer configured. The map volumes is keyed by each volume's
+	// folder within the backup.
 	for _, v := range opened.Volumes {
 		switch {
 		case !j.ownsVolume(v.Identity), findCounterpart(j.live.Volumes, v) != nil, findCounterpart(ofRemovedServices, v) != nil:

@@ -1,5 +1,5 @@
 // Package agent implements the Terraform lifecycle that homelabops_backup, homelabops_monitor and homelabops_docker_socket share. Each of these
-// resources installs agents: helper instances that keep working on the server between applies.
+// resources installs agents: auxiliary instances that keep working on the server between applies.
 package agent
 
 import (
@@ -114,8 +114,8 @@ func (r *Resource[M, P]) apply(ctx context.Context, config tfsdk.Config, prior *
 		return diags
 	}
 
-	// Error messages quote the output of an instance only if this callback reports that its secrets are known. An agent redacts its own output, so there is
-	// nothing to look up.
+	// Before an error message quotes the output of an instance, package mask calls this callback to look up the secrets to hide, and omits the output if
+	// it returns false. An agent redacts its own output, so the callback has nothing to look up, and always allows the quote.
 	mask.Of(ctx).LearnWith(func(context.Context, string) bool { return true })
 	warnings, err := next.Apply(timeoutCtx, r.Connection.Engine, prior)
 	diags.Append(r.DiagnoseResult(ctx, common.Name.ValueString(), warnings, err)...)

@@ -94,7 +94,7 @@ func SandboxAttribute() schema.Attribute {
 		"that a killed apply has left. Null for none."}
 }
 
-// Backup reads and validates the argument "backup". It returns the zero Policy if the argument is null or unknown.
+// Backup reads and validates the argument "backup". It returns the zero Policy if the argument is null or unknown. Errors are collected in r.
 func (r *Reader) Backup(ctx context.Context, object types.Object) (p recovery.Policy) {
 	var m backupModel
 	at := path.Root("backup")
@@ -122,7 +122,7 @@ func (r *Reader) Backup(ctx context.Context, object types.Object) (p recovery.Po
 
 	p.AcceptDamage = r.Text("backup", m.AcceptDamage)
 	p.UsesCurrentBuilds = !r.Bool("backup", m.PinImages, true) // pin_images defaults to true
-	r.readBackupScope(m, &p)
+	r.readBackupScope(m, &p)                                   // the remaining fields, such as folders and exclude
 	return p
 }
 

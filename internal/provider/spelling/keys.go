@@ -11,7 +11,7 @@ import (
 )
 
 // This file compares the object literals in a resource block with the resource's schema. It doesn't evaluate expressions, but looks for literals inside
-// conditionals, for expressions, local values and functions such as merge.
+// conditionals, `for` expressions, local values and functions such as merge.
 
 // Key is a key in a nested argument that the schema doesn't have, and that Terraform therefore drops.
 type Key struct {
@@ -29,7 +29,7 @@ type Key struct {
 func (c *Configuration) UnknownKeys(kind, name string, attributes []*tfprotov6.SchemaAttribute) (all []Key) {
 	blocks := c.blocksNamed(kind, name)
 	if len(blocks) == 0 {
-		blocks = c.blocksNamed(kind, "")
+		blocks = c.blocksNamed(kind, "") // a block's name is empty if it is computed
 	}
 
 	for _, b := range blocks {
@@ -140,7 +140,7 @@ type element struct {
 	value hcl.Expression
 }
 
-// elementsOf returns the elements of a map or list literal. For a for expression, it returns the expression that produces each element.
+// elementsOf returns the elements of a map or list literal. For a `for` expression, it returns the expression that produces each element.
 func elementsOf(e hcl.Expression) (all []element) {
 	const computed = "[…]"
 	if loop, is := e.(*hclsyntax.ForExpr); is && !loop.Group {

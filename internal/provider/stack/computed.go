@@ -36,7 +36,9 @@ func (m *model) setPlannedAttributes(c stack.Change, state *model) {
 		m.RestorePoints = state.RestorePoints
 		m.PointDetails = state.PointDetails
 	}
-	postponeDrill := c.OutdatesBackup() || c.Repairs() // a drill is a trial restore of the latest backup
+	// A drill is a trial restore of the latest backup. It waits if the change outdates that backup or restarts a service that is down, because a failed
+	// drill would block the resources that depend on the stack.
+	postponeDrill := c.OutdatesBackup() || c.Repairs()
 	m.PlanDrill(state.protection(), postponeDrill)
 
 	all := map[string]entry{}
@@ -54,7 +56,7 @@ func (m *model) setPlannedAttributes(c stack.Change, state *model) {
 	m.Services = servicesValue(all)
 	m.Endpoints = sortedTexts(endpoints)
 
-	// A stopped service with deferred changes keeps its old ports, which only the server knows.
+	// Changes to a service with running = false are deferred until it starts. Until then it keeps its old ports, which only the server knows.
 	if c.HasDeferredChanges() && state != nil {
 		m.Endpoints = state.Endpoints
 		if changesAnyService := len(c.Descriptions()) > 0; changesAnyService {
@@ -117,12 +119,13 @@ func plannedEntry(c stack.Change, s stack.ServiceChange, prior entry) entry {
 	}
 
 	// A service that is started may get another address, and one that is allowed to exit may already have completed when the apply ends.
-	starts := s.Plan.Has(plan.Start) || c.StopsService(s) || prior == nil
+	starts := s.Plan.Has(plan.Start) || c.StopsService(s) || prior == nil // a service that the update stops is started again afterwards
 	if s.Plan.Has(plan.Start) || (starts && s.MayEnd()) {
 		e["address"], e["status"] = unknown, unknown
 		e["home_address"] = unknown
 	}
 
+	// home_address is the service's own address on the LAN, if it has one. It is known in advance unless DHCP assigns it.
 	addresses := stack.AddressesOf(wantApp)
 	e["mac_address"] = outcome.Text(addresses.MAC)
 	if usesDHCP := addresses.Leased; !usesDHCP {

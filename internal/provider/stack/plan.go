@@ -30,6 +30,8 @@ import (
 // values are handled in unknown.go.
 //
 // A draft is the arguments together with the parsed Compose files, and a change is the plan that results from a draft. Each service runs as one App.
+// The variable memory is the stack.PrivateState. Of the three models, config is what the user wrote, state is the prior state (nil in a creation), and next
+// is the plan that is being built.
 
 // ModifyPlan implements resource.ResourceWithModifyPlan.
 func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
@@ -58,6 +60,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		state = &model{}
 		memory, diags = loadMemory(ctx, req.Private)
 		resp.Diagnostics.Append(slices.Concat(diags, req.State.Get(ctx, state), r.Connection.CheckProject(noun, state.ID.ValueString()))...)
+		// If the plan is refused, also tell the user how to destroy the stack instead.
 		defer func() { resp.Diagnostics = outcome.ExplainRemoval(resp.Diagnostics) }()
 	}
 	if r.Connection.Known() {
@@ -72,7 +75,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	// A new name or uplink forces a new resource. Terraform then calls plan a second time, without a state, for the creation.
 	forcesNewResource := state != nil && (differs(config.Name, state.Name) || differs(config.Uplink, state.Uplink))
 	if forcesNewResource && r.Connection.Known() {
-		for appName := range memory.Services {
+		for appName := range memory.Services { // tell the plans of other resources that these services are replaced
 			r.Connection.Names.RecordSuccessor(appName, arguments.Input.Name)
 		}
 	}
@@ -116,7 +119,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 
 	unchanged := req.Plan.Raw.Equal(req.State.Raw) && draft.Project.Digest == state.Digest.ValueString()
 	change := r.computeChange(draft, state, memory, !unchanged)
-	if change.Outage != nil {
+	if change.Outage != nil { // the stack needs a node that is offline or evacuated
 		resp.Diagnostics.Append(outageDiagnostics(draft.Input.Name, *change.Outage, unchanged)...)
 		return
 	}
@@ -171,7 +174,8 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 func (r *Resource) computeChange(d *stack.Draft, state *model, memory stack.PrivateState, edited bool) stack.Change {
 	d.DrainNodes = r.Connection.Drained
 	d.Replaced = r.WasReplaced(d.Input.Name)
-	d.Follow.IsNightlyCheck = r.Connection.ChecksHealth // a plan that checks health should not report that a new build is waiting for min_age
+	// The nightly job's plan is the one that checks health. It should not report that a new build is waiting for min_age.
+	d.Follow.IsNightlyCheck = r.Connection.ChecksHealth
 	prior := state.prior()
 	if prior != nil {
 		prior.Edited = edited
@@ -187,7 +191,8 @@ func isMissingFile(file string) bool {
 // differs reports whether an argument is known to change.
 func differs(next, prior types.String) bool { return !next.IsUnknown() && !next.Equal(prior) }
 
-// announceNewServices records the services that the change creates, so that the plans of Apps that use them don't report them as missing.
+// announceNewServices records the services that the change creates as if they were already in the state, so that the plans of Apps that use them don't
+// report them as missing.
 func (r *Resource) announceNewServices(c stack.Change, memory stack.PrivateState) {
 	for _, s := range c.Services {
 		if !s.Removed() && memory.Services[s.Want.App.Name] == nil {
@@ -200,13 +205,15 @@ func (r *Resource) announceNewServices(c stack.Change, memory stack.PrivateState
 func (r *Resource) reviewChange(ctx context.Context, c stack.Change, next, state *model) (app.Warnings, diag.Diagnostics) {
 	warnings := slices.Concat(c.Warnings, c.AllWarnings())
 	found, diags := r.checkOnServer(ctx, c, next, state)
-	// With -replace, Terraform plans both an update and a creation, and would show the warnings of both under the same titles.
+	// With -replace, Terraform plans both an update and a creation. If the creation is refused, drop the change's own warnings, which Terraform would show
+	// next to those of the update, under the same titles.
 	if state == nil && c.Replaced && diags.HasError() {
 		warnings = nil
 	}
 	warnings.Add(found...)
 
-	// If only a moved image tag causes the update, report errors as warnings. An error would also block other resources, and a destroy.
+	// Unattended means that only a moved image tag causes the update. Report errors as warnings then, because an error would also block other resources,
+	// and a destroy.
 	if c.Unattended {
 		diags = workload.PostponeErrors(diags)
 	}

@@ -75,6 +75,7 @@ type Header struct {
 // Create implements resource.Resource. If the creation fails, the workload is saved to the state only if parts of it remain on the server. Terraform
 // then taints it, and the next apply destroys those parts.
 func (r *Lifecycle) Create(ctx context.Context, req resource.CreateRequest, resp *resource.CreateResponse) {
+	// With renamed_from, the data of the old name moves to the new name first. The user is only told about that if the creation then fails.
 	renameWarning, diags := r.takeOverData(ctx, req.Plan.Raw)
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return
@@ -112,7 +113,8 @@ func (r *Lifecycle) Update(ctx context.Context, req resource.UpdateRequest, resp
 		return
 	}
 
-	// If the workload was stopped, its state returns to the arguments that the instances really have, even if the start fails.
+	// If the workload was stopped, its state returns to the arguments that the instances really have, even if the start fails. Their copy in the private
+	// state (appliedKey) is then no longer needed.
 	resp.State.Raw = applied.Raw
 	resp.Diagnostics.Append(resp.Private.SetKey(ctx, appliedKey, nil)...)
 
@@ -151,7 +153,7 @@ func (r *Lifecycle) apply(
 	diags = slices.Concat(diags, more, r.DiagnoseResult(ctx, header.Name.ValueString(), report.Warnings, report.Err))
 	if saved != nil {
 		diags.Append(state.Set(ctx, saved)...)
-		if !attributesOf(state.Raw)[onDestroy].IsKnown() {
+		if !attributesOf(state.Raw)[onDestroy].IsKnown() { // the attribute on_destroy tells the user which volumes a destroy would delete
 			diags.Append(r.updateOnDestroy(ctx, header.Name.ValueString(), state)...)
 		}
 		diags.Append(identity.Set(ctx, id, r.Connection.Project, header.Name)...)
@@ -191,7 +193,7 @@ func (r *Lifecycle) Read(ctx context.Context, req resource.ReadRequest, resp *re
 	if saved != nil {
 		resp.Diagnostics.Append(resp.State.Set(ctx, saved)...)
 		resp.Diagnostics.Append(r.updateOnDestroy(ctx, header.Name.ValueString(), &resp.State)...)
-		if hasRunningFalse(req.State.Raw) { // undo the substitution of the arguments that open has made
+		if hasRunningFalse(req.State.Raw) { // r.open has used the instances' arguments, but the state must keep the configured ones
 			resp.State = withArguments(ctx, resp.State, attributesOf(req.State.Raw))
 		}
 	} else if !diags.HasError() {
@@ -221,15 +223,17 @@ func (r *Lifecycle) Delete(ctx context.Context, req resource.DeleteRequest, resp
 	// If this destroy is part of a replacement, the plan has recorded the name of the new resource, the successor, and the data and images that it needs.
 	// removal.Owner is the name of the workload that is destroyed.
 	succession := SuccessionIn(ctx, req.Private)
+	// No plan has seen both names if the resource is tainted, so a rename is checked here.
 	if resp.Diagnostics.Append(r.checkUnplannedName(timeoutCtx, succession, req.State.Raw)...); resp.Diagnostics.HasError() {
 		return
 	}
-	removal.Successor = r.successor(succession, removal.Owner)
+	removal.Successor = r.successor(succession, removal.Owner) // nil if no creation follows, or if it has already happened
 	if successorExists := succession.NewName == removal.Owner && removal.Successor == nil; successorExists {
 		// With create_before_destroy, the new resource has the same name and has already taken over these instances.
 		return
 	}
 
+	// Refuse to delete a volume that the plan didn't list in on_destroy.
 	if resp.Diagnostics.Append(r.checkOnDestroy(timeoutCtx, removal.Owner, &resp.State)...); resp.Diagnostics.HasError() {
 		return
 	}

@@ -33,8 +33,8 @@ func nameChangeOf(req resource.ModifyPlanRequest) nameChange {
 
 func (c nameChange) isRenamed() bool { return !c.isNew && c.newName != "" && c.newName != c.oldName }
 
-// PlanName must be called at the start of each plan. It records whether the resource is being replaced (see Succession), and rejects a plan in which one
-// resource destroys a name that another resource keeps or creates.
+// PlanName must be called at the start of each plan. It rejects a plan in which one resource destroys a name that another resource keeps or creates.
+// It also records whether Terraform replaces the resource (see Succession). A replacement is no conflict, although it may destroy and create the same name.
 func (r *Base) PlanName(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
 	hasSuccessor := r.recordSuccession(ctx, req, resp)
 	if hasSuccessor || !r.Connection.Known() {
@@ -53,7 +53,7 @@ func (r *Base) PlanName(ctx context.Context, req resource.ModifyPlanRequest, res
 // giveUpName records that the resource no longer uses its former name, and checks that name against the resources that were planned earlier.
 func (r *Base) giveUpName(ctx context.Context, c nameChange) diag.Diagnostics {
 	former := r.qualifiedName(c.oldName)
-	isWanted, added := r.Connection.Names.Drop(former)
+	isWanted, added := r.Connection.Names.Drop(former) // added holds the names of the new resources planned so far
 	if isWanted {
 		return diag.Diagnostics{r.missingMovedBlockError(c.oldName)}
 	}
@@ -66,7 +66,7 @@ func (r *Base) giveUpName(ctx context.Context, c nameChange) diag.Diagnostics {
 // wantName records the planned name of the resource, and checks it against the names that the resources planned earlier have given up.
 func (r *Base) wantName(ctx context.Context, c nameChange) diag.Diagnostics {
 	name := r.qualifiedName(c.newName)
-	dropped := r.Connection.Names.Want(name, c.isNew)
+	dropped := r.Connection.Names.Want(name, c.isNew) // the names given up so far
 	if slices.Contains(dropped, name) {
 		return diag.Diagnostics{r.missingMovedBlockError(c.newName)}
 	}
@@ -91,7 +91,7 @@ func (r *Base) WasCreated(name string) bool {
 	return r.Connection.Names.WasCreated(r.qualifiedName(name))
 }
 
-// WasReplaced reports whether this apply has destroyed the predecessor of the resource of r's kind with the given name.
+// WasReplaced reports whether this apply has destroyed a resource of r's kind that the one with the given name replaces.
 func (r *Base) WasReplaced(name string) bool {
 	return r.Connection.Names.WasReplaced(r.qualifiedName(name))
 }

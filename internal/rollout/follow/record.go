@@ -61,18 +61,19 @@ func (r *Record) Refresh(ctx context.Context, s Source, runningDigest, fingerpri
 
 // SetRunning records that the workload runs the build with the given digest.
 func (r *Record) SetRunning(ctx context.Context, s Source, digest string) {
-	present := Build{}
+	running := Build{}
 	if digest != "" {
-		present, _ = r.lookUpBuild(ctx, s, digest) // registries delete builds that have lost their tag; the version is then unknown
+		running, _ = r.lookUpBuild(ctx, s, digest) // registries delete builds that have lost their tag; the version is then unknown
 	}
-	r.Advance(present)
+	r.Advance(running) // sets r.Running, and drops the pending builds that are not newer
 }
 
 // lookUpBuild returns the build with the given digest. It queries the registry only if the Record lacks complete information about that build.
 func (r *Record) lookUpBuild(ctx context.Context, s Source, digest string) (Build, error) {
 	known := r.KnownBuild(digest)
-	lacksVersion := known.Version == "" && r.Latest.Version != "" // an earlier provider release may have understood fewer version labels
-	wasFullyRead := known.Database != nil                         // reading a build always sets Database, even if the image has none
+	// If the latest build has a version, this one probably has too, but an earlier provider release may not have understood its label.
+	lacksVersion := known.Version == "" && r.Latest.Version != ""
+	wasFullyRead := known.Database != nil // reading a build always sets Database, even if the image has none
 	if wasFullyRead && !lacksVersion {
 		return known, nil
 	}
@@ -103,7 +104,8 @@ func (r *Record) Reject(digest, retry string) {
 	r.Pending = r.Pending[max(0, r.pendingIndex(r.Rejected.Build)):] // drop the older pending builds, which may have failed too
 }
 
-// RecallRejected recovers the rejected build from an instance's tags if the Record has never been refreshed, as is the case after a restore or an import.
+// RecallRejected recovers the rejected build from an instance's Incus configuration if the Record has never been refreshed, as is the case after a restore
+// or an import.
 func (r *Record) RecallRejected(i *inventory.Instance, retry string) {
 	if i != nil && i.Config[app.KeyRejected] != "" && r.CheckedAt.IsZero() && r.Rejected == nil {
 		r.Reject(i.Config[app.KeyRejected], retry)
@@ -129,7 +131,8 @@ func (r *Record) Newest(seen inventory.App, rendered map[string]plan.Rendered, h
 	for _, key := range seen.Keys() {
 		want, wanted := rendered[key]
 		i := seen.Replicas[key].Active
-		isUpToDate := wanted && i != nil && i.Tags.Spec == want.Cold // both are hashes of the settings whose change replaces an instance
+		// i.Tags is the provider's metadata on the instance, not an image tag. Spec and Cold are hashes of the settings whose change replaces an instance.
+		isUpToDate := wanted && i != nil && i.Tags.Spec == want.Cold
 		if isUpToDate && (hasData || !r.Rejects(i.Tags.Digest)) {
 			all = append(all, i)
 		}

@@ -59,12 +59,12 @@ func (g Gate) Pass(ctx context.Context, target *health.Monitored, limits Limits)
 		}
 
 		g.Instances.Log(ctx, target.Name+" has exited; start it again", app.StepLogFields())
-		g.Schedule.RecordExit()
+		g.Schedule.RecordExit() // other Apps that are about to restart may be waiting for the outcome of this start
 		if isUpstreamPending {
 			limits.Deadline = g.awaitLooseUpstreams(ctx, limits)
 		} else {
 			passage.Exits++
-			g.Schedule.AwaitNeighbours(ctx)
+			g.Schedule.AwaitNeighbours(ctx) // the program may have exited because another App was still starting
 		}
 
 		target.Restarted()
@@ -74,9 +74,11 @@ func (g Gate) Pass(ctx context.Context, target *health.Monitored, limits Limits)
 	}
 }
 
-// awaitLooseUpstreams waits until the loose upstreams are ready, and returns the gate's deadline from then on. If deadlines are extended while instances
-// make progress (Checker.MeasureWork is set), an upstream may need longer than this gate's deadline. The wait is then longer too, and the gate gets its full
-// time again afterwards.
+// awaitLooseUpstreams waits until the loose upstreams are ready, and returns the gate's deadline from then on. Normally the wait ends at the deadline,
+// which stays the same.
+//
+// If Checker.MeasureWork is set, an upstream that is visibly working, for example on a migration, gets up to verdict.WritingLimit to become healthy. The
+// wait is then longer by that much, and this gate gets its full time again afterwards.
 func (g Gate) awaitLooseUpstreams(ctx context.Context, limits Limits) time.Time {
 	if g.Checker.MeasureWork == nil {
 		g.Schedule.AwaitLoose(ctx, limits.Deadline)
@@ -106,7 +108,7 @@ func (g Gate) TimeForGuess(ctx context.Context, want plan.Request, seen inventor
 		limit = 0
 	}
 
-	// An instance that was promoted although it never listened on the guessed port has the tag app.KeyUnanswered.
+	// Learn from the current instances. One that was promoted although it never listened on the guessed port has the tag app.KeyUnanswered.
 	for _, replica := range seen.Replicas {
 		switch i := replica.Active; {
 		case i == nil:

@@ -1,5 +1,6 @@
 // Package members manages the membership of an App whose instances form a cluster, such as etcd, Galera or PostgreSQL. It decides when an instance
-// joins, leaves or hands over leadership. The App type implements these operations for its software; see renderer.Clustered.
+// joins, leaves or hands over leadership. The App type implements these operations for its software; see renderer.Clustered. "Cluster" and "member"
+// refer to that software's cluster here, and a "node" is an Incus server.
 //
 // A replica is identified by its key, and has several instances while it is being replaced. Two properties of a plan recur in this package:
 // Plan.Forming means that the new instances must form a new cluster instead of joining one. Plan.ReplacesCluster is the special case in which they do so from a
@@ -78,7 +79,8 @@ func (m *Cluster) Read(ctx context.Context, key, name string) (renderer.Cluster,
 
 // readApp reads the App's instances from Incus. Instances on offline nodes are filled in from an earlier view of the App.
 func (m *Cluster) readApp(ctx context.Context) (inventory.App, error) {
-	prior := m.Seen // while a cluster is forming, LastKnown would race with the creation of the other instances
+	// While a cluster is forming, its instances are created concurrently, and LastKnown would race with that.
+	prior := m.Seen
 	if !m.Plan.Forming {
 		prior = m.LastKnown()
 	}
@@ -101,7 +103,8 @@ func (m *Cluster) clusterView(a inventory.App, key, name string) renderer.Cluste
 	for _, key := range a.Keys() {
 		replica := a.Replicas[key]
 		for _, i := range replica.Instances() {
-			// If the plan replaces the cluster as a whole, hide the old instances, so that the old and the new cluster never connect.
+			// If the plan replaces the cluster as a whole, hide the old instances (those of an earlier generation than the one that the plan creates), so
+			// that the old and the new cluster never connect.
 			if m.Plan.ReplacesCluster() && i.Tags.Generation < m.Plan.Tasks[0].Generation {
 				continue
 			}
@@ -172,10 +175,11 @@ func (m *Cluster) Join(ctx context.Context, key string, s *health.Monitored, dea
 	if err != nil {
 		return err
 	}
-	// Tell the App type about existing data. DataElsewhere: the replica's data is on a volume that this instance doesn't mount. Restored: the volumes have
-	// the data of a restore point or a backup, as they also do in a restore drill (App.Alone).
-	c.App, c.DataElsewhere = s.App, m.Plan.Forming && m.Volumes.DataElsewhere(key, s.Seen)
-	c.Restored = m.Plan.RestorePoint != "" || m.Volumes.Restored() || c.App.Alone
+	c.App = s.App
+	// Tell the App type if the replica's data is on a volume that this instance doesn't mount, and if its volumes were restored.
+	c.DataElsewhere = m.Plan.Forming && m.Volumes.DataElsewhere(key, s.Seen)
+	isTrialRestore := c.App.Alone // the instance runs in isolation to test a backup
+	c.Restored = m.Plan.RestorePoint != "" || m.Volumes.Restored() || isTrialRestore
 	if err := m.bootstrap(ctx, c, deadline); err != nil {
 		return err
 	}
@@ -200,11 +204,14 @@ func (m *Cluster) Leave(ctx context.Context, key string, i *inventory.Instance) 
 	if err := m.Instances.ExpectExit(ctx, i); err != nil { // etcd exits when its member is removed
 		return err
 	}
-	if err := m.Type.Leave(ctx, c); err != nil || m.Plan.Forming { // while the cluster is forming, no other member has the data
+	if err := m.Type.Leave(ctx, c); err != nil {
 		return err
 	}
+	if m.Plan.Forming { // keep the volumes, because no other member has the data yet
+		return nil
+	}
 
-	// A successor with the tag app.KeyRebuilds names a broken member whose volumes must be kept.
+	// If a broken member may have the only copy of some writes, the instance that replaces it has the member's name in its tag app.KeyRebuilds.
 	if slices.ContainsFunc(a.Instances(), func(next *inventory.Instance) bool { return next.Config[app.KeyRebuilds] == i.Name }) {
 		m.warnOfKeptVolumes(i)
 		return nil
@@ -236,7 +243,7 @@ func (m *Cluster) MayLead(i *inventory.Instance) bool {
 }
 
 // HandOver makes the App type transfer any role, such as database leader, away from an instance. The successor is a promoted, running
-// instance: of the same replica if possible, otherwise preferably of a replica that is still configured.
+// instance: of the same replica if possible, otherwise preferably of a replica that is still configured. If there is none, HandOver does nothing.
 func (m *Cluster) HandOver(ctx context.Context, key, from string) error {
 	c, err := m.Read(ctx, key, from)
 	if err != nil {

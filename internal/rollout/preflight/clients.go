@@ -43,7 +43,7 @@ func predictClients(changes []PlannedChange, e Estimate) (clients Clients) {
 		if current == nil || !current.Running() || servesThroughout {
 			continue
 		}
-		if a.Container.Options.Network.LAN != nil && !c.Want.KeepsRunning {
+		if a.Container.Options.Network.LAN != nil && !c.Want.KeepsRunning { // the App has its own address on the LAN, where clients can't be made to wait
 			addErrors("Clients of %s get errors at its address on the home network.", a.Name)
 		}
 		if !c.Want.HasClients() {
@@ -62,7 +62,7 @@ func predictClients(changes []PlannedChange, e Estimate) (clients Clients) {
 		}
 
 		clients.SomeWait = true
-		startsWithOpenPorts := c.Want.MayKeepPorts() && len(a.Ports) > 0
+		startsWithOpenPorts := c.Want.MayKeepPorts() && len(a.Ports) > 0 // the new instance takes over the old one's published ports before it starts
 		if startsWithOpenPorts && c.Plan.Has(plan.Replace) {
 			clients.SkipHealthGate = true
 		}
@@ -89,6 +89,7 @@ func (c PlannedChange) whyClientsCannotWait(i *inventory.Instance) string {
 	case !container.AllowsLowLevel(c.Site):
 		return "its project forbids low-level options"
 	}
+	// The instance was created without that support. Any change that replaces it, such as a new environment variable, adds the support.
 	return "only a new instance can make them wait. Any new variable gives it one"
 }
 

@@ -16,7 +16,7 @@ import (
 )
 
 // This file adds and removes the proxy devices of instances, to switch the ports of a node from one instance to another. Its methods run within
-// eachNode, which holds the Publisher's lock.
+// eachNode, which holds the Publisher's lock. The listeners of a device are the host addresses and ports on which it accepts connections.
 
 // natSetupDelay is how long an instance keeps its NAT devices after its successor got them. Incus 7.0 looks up the successor's address at once and then
 // every 5 seconds, and doesn't report when it has found the address.
@@ -31,7 +31,7 @@ func (p *Publisher) switchTo(ctx context.Context, n nodeInstances, next, leaving
 	}
 
 	for _, i := range n {
-		if i.Promoted() {
+		if i.Promoted() { // it may get clients, so it must lose the access to closed ports that it had while it started
 			if err := p.removeClosedPortAccess(ctx, i); err != nil {
 				return err
 			}
@@ -69,7 +69,9 @@ func (p *Publisher) switchTo(ctx context.Context, n nodeInstances, next, leaving
 // openPorts gives next the devices for its ports, and returns all devices that it should have. Other instances lose only the relays that conflict
 // with the new relays.
 func (p *Publisher) openPorts(ctx context.Context, n nodeInstances, next *inventory.Instance) (devices, error) {
-	if err := p.removeClosedPortAccess(ctx, next); err != nil { // first, so that it takes effect during the checks below
+	// While it started, next could reach ports that an update keeps closed. That must end before it gets clients, who could otherwise reach those ports
+	// through it. The removal takes a moment, so it comes first, and addDevices waits for it.
+	if err := p.removeClosedPortAccess(ctx, next); err != nil {
 		return nil, err
 	}
 	withAddresses, err := p.readInstance(ctx, next)
@@ -95,7 +97,7 @@ func (p *Publisher) openPorts(ctx context.Context, n nodeInstances, next *invent
 		if i.Suspended {
 			continue
 		}
-		// If `ports` replaces a proxy device that the user had defined, skip the new relay until the old instance has stopped.
+		// If `ports` replaces a relay that the user had defined as a device, that relay holds the port. Skip the new one until the old instance has stopped.
 		userRelays := devices(i.Devices).without(i.PortDevices()).filter(isRelay).listeners()
 		relays = relays.filter(func(_ string, device map[string]string) bool {
 			return !i.Running() || !overlap(app.Listeners(device), userRelays)
@@ -151,7 +153,7 @@ func (p *Publisher) addNAT(ctx context.Context, i, withAddresses *inventory.Inst
 	if len(nat) == 0 {
 		return nil
 	}
-	p.refreshNeighborEntry(ctx, i)
+	p.refreshNeighborEntry(ctx, i) // Incus takes the target of NAT from the host's neighbor table
 	if err := p.addDevices(ctx, i, nat); err != nil {
 		return err
 	}
@@ -207,8 +209,8 @@ func (p *Publisher) checkPortsFree(ctx context.Context, n nodeInstances, i *inve
 		return err
 	}
 
-	// Incus doesn't know the ports of the host's processes, so probe for them with relays, which fail to start on a port that is taken. The probes
-	// must avoid the App's own relays, and use the host's single addresses where one of those blocks the wildcard address.
+	// Incus doesn't know the ports of the host's processes, so probe for them with temporary relays, which fail to start on a port that is taken. The App's
+	// own relays would make a probe fail too. If one of them conflicts with a probe of the wildcard address, each address of the host is probed instead.
 	var relays []app.Published
 	for _, other := range n {
 		if other.Running() {
@@ -278,10 +280,10 @@ func (p *Publisher) removeDevices(ctx context.Context, i *inventory.Instance, re
 	})
 	p.env.Log(ctx, "close ports of "+i.Name, map[string]any{"devices": slices.Sorted(maps.Keys(remove))})
 	err := p.env.Instances.BetweenRestarts(ctx, i.Name, func() error { return p.updateDevices(ctx, i, nil, remove) })
-	if !errors.Is(err, incus.ErrNotFound) {
-		return err
+	if errors.Is(err, incus.ErrNotFound) { // a deleted instance has no ports
+		return nil
 	}
-	return nil
+	return err
 }
 
 // updateDevices adds and removes devices of an instance on the server, and keeps i.Devices up to date.

@@ -34,14 +34,14 @@ type Host struct {
 	nfsShares   []launcher.Share  // the NFS shares to mount
 }
 
-// VolumePath is the path at which a toolbox mounts the volume given to WithVolume. Disks are mounted at /disk1, /disk2 and so on.
+// VolumePath is the path at which a toolbox mounts the volume given to WithVolume. Disks are mounted at /disk1, /disk2 and so on, and that volume is the first.
 const VolumePath = "/disk1"
 
 // WithVolume returns a copy of p for a toolbox that is created with a custom volume attached.
 //
-// Attaching the volume later can fail. Incus 7.0.2 doesn't count a running container among the users of a volume that is just being attached to it.
-// If exactly one other instance uses that volume, Incus then takes that instance for the only user, and refuses to shift the owners of the files
-// to the toolbox's ID range.
+// Attaching the volume to a running toolbox can fail. Incus may have to change the owners of the volume's files to the toolbox's range of user IDs, which it
+// refuses if another instance is the volume's only user. Incus 7.0.2 doesn't count the running toolbox as a user yet, so this happens whenever exactly one
+// other instance uses the volume.
 func (p Host) WithVolume(pool, name string) Host {
 	p.initialDisk = map[string]string{"type": "disk", "pool": pool, "source": name, "path": VolumePath}
 	return p
@@ -146,7 +146,7 @@ func (t *Toolbox) Mount(ctx context.Context, device map[string]string) (string, 
 	})
 }
 
-// noStreams makes Run give a command no input, and return its output.
+// noStreams is the argument of Run for a command that gets no input, and whose output Run returns.
 var noStreams incus.ExecPost
 
 // Run runs a subcommand of the launcher on a path in the toolbox, and returns its standard output. streams can supply the command's input and

@@ -39,8 +39,8 @@ type Route struct {
 // address is a way for clients to reach an App that stays the same when instances are replaced: an endpoint (a network forward or load balancer),
 // the published ports, a VRRP address or a DNS name.
 type address interface {
-	// point sends new connections to the instance to. from is the instance that is being replaced, or nil. With from, point changes nothing if the
-	// address routes to a third instance.
+	// point sends new connections to the instance `to`. `from` is the instance that is being replaced, or nil. If `from` is given, point changes nothing
+	// while the address routes to a third instance.
 	point(ctx context.Context, from, to *inventory.Instance) error
 	// release makes sure that an instance gets no more new connections, after point has sent them elsewhere.
 	release(ctx context.Context, i *inventory.Instance) error
@@ -55,11 +55,13 @@ type address interface {
 //
 // To "announce" is to send the current IP addresses to the dependent Apps. By default, they get those of the instances whose tags mark them as
 // active (promoted). Add, Withdraw, KeepAnnounced and Hide override that for single instances. Each apply has its own Router, and must close it.
+//
+// The App's endpoint is its network forward or load balancer. Route.Endpoint is its configuration, and the two fields below manage it.
 type Router struct {
 	route        Route
 	incus        Incus
-	endpoint     *Endpoint
-	endpointImpl endpoint // implements the endpoint as a network forward or as a load balancer
+	endpoint     *Endpoint // the state that both kinds of endpoint share
+	endpointImpl endpoint  // the operations of the kind in use: a network forward or a load balancer
 	addresses    []address
 	dependents   *announcer
 	warn         func(title, format string, args ...any)
@@ -197,7 +199,7 @@ func (r *Router) RefreshUpstreams(ctx context.Context, i *inventory.Instance) er
 	if i == nil || i.Config[app.KeyBinding] == "" { // this tag holds the settings from which such files are generated
 		return nil
 	}
-	var settingsFromTag *Wanted
+	var settingsFromTag *Wanted // nil makes Configure use the settings in that tag
 	if _, err := r.dependents.Upstreams.Configure(ctx, r.route.Before.Name, i.Name, settingsFromTag); err != nil {
 		return fmt.Errorf("update its upstream addresses: %w", err)
 	}

@@ -13,9 +13,9 @@ import (
 
 // This file evaluates the samples of the last minute.
 
-// An instance counts as busy if, per minute, it exceeds twice its baseline by one of these amounts. They are chosen from measurements of the web
-// application Heimdall: while it serves the provider's probes, a broken version uses up to 2 s of CPU time and writes 3 MB, whereas a migrating version
-// uses 7 s and writes 6 MB.
+// An instance counts as busy if, per minute, it exceeds twice its baseline (its rate before the update) by one of these amounts. They are chosen from
+// measurements of the web application Heimdall: while it serves the provider's probes, a broken version uses up to 2 s of CPU time and writes 3 MB,
+// whereas a migrating version uses 7 s and writes 6 MB.
 const (
 	busyCPU   = 4 * time.Second
 	busyBytes = 5_000_000
@@ -57,8 +57,11 @@ func lastMinute(samples []sample) []sample {
 
 // evaluate derives the signs of work from the result of lastMinute. baselines holds the rates from before the update, keyed by Instance.Replica.
 //
-// In the result, IsQuiet means that all instances could be read for a full minute (verdict.IdleLimit) and none was busy. HasExternalDB means that they may
-// be waiting for a service outside the stack. LastProgress is the time of the last sample if an instance writes much more than before, and otherwise zero.
+// The result has these fields:
+//
+//   - IsQuiet: all instances could be read for a full minute (verdict.IdleLimit), and none was busy.
+//   - HasExternalDB: an instance connects to something outside the stack, or has failed to connect, so it may be waiting for an external database.
+//   - LastProgress: the time of the last sample if an instance writes much more than before, and otherwise zero.
 func evaluate(samples []sample, baselines map[string]rates) verdict.Work {
 	last := samples[len(samples)-1]
 	span := last.at.Sub(samples[0].at)
@@ -72,8 +75,8 @@ func evaluate(samples []sample, baselines map[string]rates) verdict.Work {
 	for i, c := range increases(samples) {
 		current := c.perMinute(max(span, time.Minute)) // a shorter span is not scaled up to a minute
 		baseline := baselines[i.Replica]
-		// The old instance's CPU time and reads came from serving clients. A migration may use no more than that, so a new instance gets no baseline for
-		// them.
+		// The old instance's CPU time and reads came from serving clients. A migration might stay below those rates and then look idle, so a new
+		// instance gets no baseline for them.
 		if i.IsNew {
 			baseline.cpu = 0
 			baseline.read = 0

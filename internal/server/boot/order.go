@@ -64,7 +64,7 @@ func newGraph(list []incus.Instance) graph {
 				continue
 			}
 			g[name].upstreams, g[other].dependents = append(g[name].upstreams, other), append(g[other].dependents, name)
-			// Apps that are configured with the addresses of their upstreams, such as proxies, keep retrying them and need no delay.
+			// Apps with the tag KeyBinding, such as proxies, are configured with the addresses of their upstreams. They keep retrying and need no delay.
 			connectsByName := raw.Config[app.KeyBinding] == ""
 			g[other].needsStartDelay = g[other].needsStartDelay || connectsByName
 		}
@@ -88,7 +88,8 @@ func (g graph) assignPriorities(a *appNode) {
 		upstream := g[name]
 		g.assignPriorities(upstream)
 		for _, raw := range upstream.instances {
-			// Incus handles higher priorities first, both at boot and at shutdown.
+			// Incus handles higher priorities first, both at boot and at shutdown. The bounds -1 and 1 also put the App after (at boot) and before (at
+			// shutdown) all instances with the default priority 0.
 			a.startPriority = min(a.startPriority, -1, priority(raw, inventory.StartPriorityKey, upstream.startPriority)-1)
 			a.stopPriority = max(a.stopPriority, 1, priority(raw, inventory.StopPriorityKey, upstream.stopPriority)+1)
 		}
@@ -105,7 +106,7 @@ func priority(raw *incus.Instance, key string, derived int) int {
 
 // setByUser reports whether a key comes from the App's configuration or a profile, or was set by hand.
 func setByUser(raw *incus.Instance, key string) bool {
-	derivedKeys := inventory.OrderOf(raw.Config)
+	derivedKeys := inventory.OrderOf(raw.Config) // the keys that the provider has set from this graph
 	return raw.ExpandedConfig[key] != "" && derivedKeys[key] == ""
 }
 

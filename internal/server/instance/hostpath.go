@@ -69,8 +69,8 @@ func (c *Client) MissingHostPath(ctx context.Context, node string, config map[st
 func (c *Client) MakeMissingOptional(ctx context.Context, node string, i *inventory.Instance, config map[string]string, next map[string]map[string]string,
 ) ([]string, error) {
 	unchecked := maps.Clone(i.Devices)
-	// The launcher (the provider's program that starts the container's software) waits for some devices itself. Those were made optional in Incus, so
-	// check them as the user configured them.
+	// The launcher (the provider's program that starts the container's software) waits for some devices itself. The provider has made those optional in
+	// Incus, so MissingHostPath would skip them. Check them as the user configured them.
 	for name, device := range unchecked {
 		if device[launcher.AwaitedKey] != "" {
 			unchecked[name] = app.DeviceAsWritten(device)

@@ -23,7 +23,7 @@ const hookEnv = "PATH=/usr/sbin:/usr/bin:/sbin:/bin:/run/current-system/sw/bin; 
 
 // shellFunctions defines the functions that the hook scripts use. alive tests whether the container still runs, resolved looks up the share's host,
 // and shifted converts a user or group ID of the container to the server's ID. describe writes the share as an fstab line to a deleted file on
-// descriptor 4. This keeps credentials off the command line, which all users can read.
+// descriptor 4. mount(8) reads the line from there, which keeps credentials off its command line, where all users could read them.
 const shellFunctions = hookEnv + `
 	own=$(readlink /proc/$LXC_PID/ns/mnt);
 	alive() { [ "$(readlink /proc/$LXC_PID/ns/mnt)" = "$own" ]; };
@@ -39,8 +39,8 @@ const shellFunctions = hookEnv + `
 		printf "%s\t%s\t%s\t%s\n" "$device" "$target" "$kind" "$options,addr=${address:-$host}" | sed "s/[\\]/&134/g; s/ /\\\\040/g" >&4;
 	};`
 
-// mountArguments makes mount(8) mount the share that describe has written. The option -w only keeps mount from falling back to read-only: with
-// --options-mode append, the share's "ro" option still wins.
+// mountArguments makes mount(8) mount the share that the shell function describe has written. The option -w only keeps mount from falling back to read-only:
+// with --options-mode append, the share's "ro" option still wins.
 const mountArguments = `-n -c -i -w -T /proc/self/fd/4 --options-mode append --target "$target"`
 
 // forEachShare opens a shell loop over the shares. The script that uses it must close the loop with "done".

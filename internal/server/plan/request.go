@@ -17,7 +17,7 @@ type Request struct {
 	Others   Others
 	// Ended is set if the main processes have exited and are allowed to, as those of a one-time job are. The instances then stay stopped.
 	Ended bool
-	// Stopped is set for a service with running = false, and requires Ended. No instance is created or started, even if the rest of the group is.
+	// Stopped is set for a service with running = false, always together with Ended. No instance is created or started, even if the rest of the group is.
 	Stopped bool
 	// Stack is the update strategy of the service's stack. It is empty for an App outside a stack.
 	Stack StackStrategy
@@ -26,8 +26,8 @@ type Request struct {
 	KeepsRunning bool
 	// StaysOpen is set if a service with KeepsRunning also keeps its published ports open.
 	StaysOpen  bool
-	RootDisk   RootDisk
-	Neighbours Neighbours
+	RootDisk   RootDisk   // whether a rollback resets the root disks of instances that are not replaced
+	Neighbours Neighbours // how a service is connected to workloads outside its stack
 	Start      Startup
 	// LastRan holds the build that last ran on the data of each replica, keyed by replica key. It is used for replicas that have no instance.
 	LastRan map[string]Build
@@ -39,8 +39,7 @@ type Startup struct {
 	Loose []string
 	// Retry is set if a program that fails should be started again, even though Incus doesn't restart its instance.
 	Retry bool
-	// Tries is the number of start attempts on data that was taken from another instance, or 0 if there is no such instance.
-	// TriesAfter computes it.
+	// Tries is the number of start attempts if the instance starts on the data of another instance; see TriesAfter. Otherwise it is 0.
 	Tries int
 	// Listens is set if the instance must listen on the image's port. Otherwise, that port is only a guess, and the health gate can pass without it.
 	Listens bool
@@ -106,7 +105,7 @@ type Others struct {
 	Versions map[string]string
 	// Uses lists the upstream Apps that each App in the same Terraform plan will use. It is nil during an apply.
 	Uses map[string][]string
-	// Placed holds the desired state of the Apps in the same Terraform plan, or nil for an App whose network or nodes are unknown. The map is nil
+	// Placed holds the desired state of each App in the same Terraform plan, or nil for an App whose network or nodes are unknown. The map is nil
 	// during an apply.
 	Placed map[string]*DesiredState
 	// Networks lists the name of each homelabops_network in the same Terraform plan.
@@ -116,7 +115,8 @@ type Others struct {
 // Relocates reports whether the node argument of a homelabops_instance has changed, which forces the instance to move there. Otherwise an instance
 // that was moved by hand stays on its node until it is replaced.
 func (r Request) Relocates() bool {
-	return !r.Prior.New && r.FixedName && r.Node != "" && r.Node != r.Prior.Node
+	isSingleInstance := r.FixedName
+	return !r.Prior.New && isSingleInstance && r.Node != "" && r.Node != r.Prior.Node
 }
 
 // OldApp returns the settings of the old instance of the replica with this key. They are the desired settings, overlaid with those of the previous

@@ -27,7 +27,7 @@ type Point struct {
 	Volumes      []Volume  `json:"volumes"`
 
 	snapshots         []snapshot
-	seedVolumes       []volume.Stored // the whole volumes that a clustered App keeps instead of snapshots
+	seedVolumes       []volume.Stored // "seeds": the whole volumes that a database cluster keeps instead of snapshots
 	snapshotsAreKnown bool            // snapshots is already filled in, and must not be looked up again
 	isLeftover        bool            // the update that took the restore point is unfinished or was rolled back
 }
@@ -132,7 +132,7 @@ func (p Point) Has(name string) bool {
 	return there
 }
 
-// SetNextImage records that the named App switches to the image next after the restore point.
+// SetNextImage records that, after the restore point, the named App switches to another image, next. The reason SameImage then becomes Update.
 func (p *Point) SetNextImage(name string, next Next) {
 	if at := slices.IndexFunc(p.Apps, func(a App) bool { return a.Name == name }); at >= 0 {
 		p.Apps[at].Next = &next
@@ -192,9 +192,10 @@ func (p Point) Holders() []string {
 	return slices.Compact(slices.Sorted(slices.Values(all)))
 }
 
-// TagsOf returns the tags that each volume had at the restore point, keyed by volume name. The tags include the image build that the given service
-// last ran on the data. TagsOf leaves out a volume if that isn't the build of a, which can happen because only an apply that completes updates the
-// tags.
+// TagsOf returns the tags that each volume had at the restore point, keyed by volume name. a is the restore point's record of the given service.
+//
+// A volume's tags name the image build that the service last ran on its data, but only an apply that completes updates them. If they name another build
+// than a does, they are out of date, and the volume is left out.
 func (p Point) TagsOf(a App, service string) map[string]map[string]string {
 	all := map[string]map[string]string{}
 	for _, one := range p.snapshots {
@@ -250,7 +251,8 @@ func (p Point) hasImage(want plan.DesiredState) (same, known bool) {
 	case a.Version == "" || want.App.Version == "":
 		return false, false
 	}
-	// A version that was parsed from the restore point's name may be cut short, so also compare the name that the wanted version would give.
+	// Without a record, the version was parsed from the restore point's name, which may have cut it short. So also compare the name that the wanted
+	// version would give.
 	return a.Version == want.App.Version || p.Name == updatePointName(a.Name, a.Generation, want.App.Version), true
 }
 

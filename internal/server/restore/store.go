@@ -33,7 +33,7 @@ type Store struct {
 	Reader    inventory.Reader
 	Types     Types
 	Instances *instance.Client
-	Volumes   *volume.Store // the volume store of any App; also provides the clock, the log and the warnings
+	Volumes   *volume.Store // may have been made for any App; also provides the clock, the log and the warnings
 }
 
 // volumeCache caches volume lists for the duration of one operation, so that the volumes of each App are read only once.

@@ -17,8 +17,9 @@ import (
 // This file implements the argument adopt_folders. A folder of the server that a service bind-mounts is not restored by a rollback. "Adopting" the
 // folder replaces it with an Incus volume that starts as a copy of it. The original folder stays in place, but receives no new data.
 //
-// Three lists are involved. r.Adopted is the argument as the user wrote it, whose entries may be parents of the mounted folders. r.replacedFolders holds the
-// folders that are volumes, including those that an earlier apply copied. r.adoptableFolders holds the folders that would be volumes in a new stack.
+// Three lists are involved. r.AdoptFolders is the argument as the user wrote it, whose entries may be parents of the mounted folders. r.replacedFolders holds
+// the folders that are volumes, including those that an earlier apply has copied (r.CopiedFolders). r.adoptableFolders holds the folders that would be
+// volumes in a new stack.
 
 // serverPath returns the server path that a mount refers to, either directly or through a named volume with the bind option. It returns "" for other
 // mounts.
@@ -68,7 +69,7 @@ func (r *reader) findAdopted() {
 	r.adoptableFolders = outermost(r.writtenFolders())
 	r.replacedFolders = outermost(slices.Concat(copied, notYetCopied))
 
-	// The stack has volumes only because of earlier copies, so the configuration alone would create none on a new server.
+	// Warn if the stack has volumes only because of earlier copies. On a new server, its configuration would create no volume to restore a backup into.
 	if len(r.adoptableFolders)+len(r.project.Volumes) == 0 && len(r.replacedFolders) > 0 {
 		r.notes.Addf("A new server would not restore a folder", "%s stays a volume, but no service mounts it for writing any more. "+
 			"If the stack has no other volume, undo that edit before you restore a lost server.", r.replacedFolders[0])
@@ -108,8 +109,10 @@ func (c *converter) addAdopted(m mount, source, folder string) {
 }
 
 // addAdoptedBelow handles a mount of source, a server folder that is not a volume, but may contain folders that are. Through this mount, the service
-// would see the stale originals of those folders. If source was only left out because of them (see findAdopted), their volumes are mounted over the
-// originals. Otherwise the user only gets a warning.
+// would see the stale originals of those folders. There are two cases:
+//
+//   - source would be adopted itself if it didn't contain an already copied folder (see findAdopted). The volumes are then mounted over the originals.
+//   - source would not be adopted anyway. The user then only gets a warning.
 func (c *converter) addAdoptedBelow(m mount, source string) {
 	for _, folder := range c.replacedFolders {
 		inner := m

@@ -17,6 +17,8 @@ import (
 // This file handles services that mount Docker's socket or Docker's own files. There is no Docker daemon on Incus, but the resource
 // homelabops_docker_socket offers a read-only imitation of its API. That is enough for a proxy that reads labels, but not for software that controls
 // containers.
+//
+// The last functions work out where Docker keeps a project's named volumes, for users who import their data.
 
 var (
 	dockerPath   = regexp.MustCompile(`^/(.*/)?(docker|podman|containerd)\.sock$|^/var/lib/docker(/|$)`)
@@ -112,8 +114,8 @@ func (c *converter) addSocket(key, entry, at string) {
 	}
 }
 
-// checkDockerHost warns if incompatible software sets DOCKER_HOST. This is not an error, because the variable may point to a real Docker daemon on
-// another machine.
+// checkDockerHost warns if incompatible software sets DOCKER_HOST in a stack that has the read-only socket, because the variable probably points to a proxy
+// for that socket. This is not an error, because it may also point to a real Docker daemon on another machine.
 func (c *converter) checkDockerHost() {
 	_, hasHost := c.config.Environment["DOCKER_HOST"]
 	misfit := IncompatibilityOf(c.config.Image)
@@ -127,7 +129,7 @@ func (c *converter) checkDockerHost() {
 // if neither is set.
 func (r *reader) composeProjectName() string {
 	name := ""
-	for _, v := range r.scalars {
+	for _, v := range r.scalars { // the scalars of all files that were read, so the names of included files must be skipped
 		isInFile := func(file string) bool {
 			return strings.HasPrefix(v.location, r.displayPath(absPath(r.terraformRoot, file))+":")
 		}

@@ -40,10 +40,10 @@ func KeyOf(name string) string {
 	return VolumeKey(name)
 }
 
-// addRelative mounts a file or folder whose path is relative to the Compose file. A missing folder, or a path that starts with ~, becomes an empty
-// volume. So does a folder whose data is imported from elsewhere.
+// addRelative mounts a file or folder whose path is relative to the Compose file. A folder becomes a volume that gets a copy of its files. No files are
+// copied for a missing folder, for a path that starts with ~, or for a folder whose data is imported from elsewhere.
 func (c *converter) addRelative(m mount) {
-	name, volume := path.Clean(filepath.ToSlash(m.Source)), renderer.CommonVolume{Empty: true}
+	name, volume := path.Clean(filepath.ToSlash(m.Source)), renderer.CommonVolume{Empty: true} // Empty: don't fill it with the image's files
 	key, displayName := relativeKey("dir-", name), explicitPath(name)
 	if !strings.HasPrefix(name, "~") && !slices.Contains(c.ImportedKeys, key) {
 		local := absPath(c.projectFolder, name)
@@ -56,7 +56,7 @@ func (c *converter) addRelative(m mount) {
 			err = missingError{c.displayPath(local)}
 		case errors.Is(err, fs.ErrNotExist): // a missing folder
 			err = nil
-			if m.Bind != nil && !bool(m.Bind.CreateHostPath) {
+			if m.Bind != nil && !bool(m.Bind.CreateHostPath) { // Docker would not create the folder either
 				where := c.locate("services." + c.config.Name + "." + m.composeKey)
 				c.missingFolders[key] = &Error{where, fmt.Sprintf("service %q: the folder %s does not exist, "+
 					"and create_host_path is false. Create the folder, or import its data with `volumes`", c.config.Name, c.displayPath(local))}
@@ -105,7 +105,7 @@ func (c *converter) readFolder(folder string, v *renderer.CommonVolume) error {
 	if !v.Modes["/"].Private() && !slices.ContainsFunc(v.Files, isContent) {
 		delete(v.Modes, "/")
 	}
-	if !c.levelAtLeast(OptionsLevel) { // earlier releases copied no permissions
+	if !c.levelAtLeast(OptionsLevel) { // the stack keeps the behaviour of the early provider releases, which copied no permissions
 		v.Modes = nil
 	}
 	return err
@@ -122,9 +122,10 @@ func isSavedPlan(file string) bool {
 	return slices.ContainsFunc(archive.File, func(f *zip.File) bool { return f.Name == "tfplan" })
 }
 
-// readEntry adds one file, subfolder or symbolic link to the volume v. name is its path relative to folder.
+// readEntry adds one file, subfolder or symbolic link to the volume v. name is its path relative to folder. A stack with a compatibility level before
+// OptionsLevel gets the target of each link instead of the link.
 func (c *converter) readEntry(folder, name string, v *renderer.CommonVolume) error {
-	local, f := filepath.Join(folder, name), renderer.File{Path: path.Join("/", name), Secret: true}
+	local, f := filepath.Join(folder, name), renderer.File{Path: path.Join("/", name), Secret: true} // Secret keeps the content out of hashes
 	target, err := os.Readlink(local)
 	staysLink := err == nil && name != "." && c.levelAtLeast(OptionsLevel) && !c.copiesLinkTarget(folder, name, target)
 	if staysLink {
@@ -171,8 +172,8 @@ func PrivatePaths(v *renderer.CommonVolume) []string {
 }
 
 // checkNestedFolders rejects a mounted relative folder that is inside another one. They would become two volumes, which don't share their files. A
-// writable file inside a mounted folder has the same problem, but only causes a note. So does a folder that is only inside another because
-// that one is a parent such as "..", which earlier releases accepted.
+// writable file inside a mounted folder has the same problem, but only causes a note. So does a folder such as "config" inside a parent of the project such
+// as "..", because earlier releases accepted that.
 func (r *reader) checkNestedFolders() (errs []error) {
 	all := slices.Sorted(maps.Values(r.volumeOrigins)) // one description per volume, such as "the folder config" or "the file a.yml"
 	for _, outer := range all {

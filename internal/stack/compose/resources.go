@@ -24,11 +24,13 @@ var (
 	settingValue = regexp.MustCompile(`^[\w \t.:,-]*$`)
 )
 
-// readResources converts the limits on CPU, memory and processes. Limits under deploy.resources take precedence over the service-level keys.
+// readResources converts the limits on CPU, memory and processes, and then the kernel settings. Limits under deploy.resources take precedence over the
+// service-level keys.
 func (c *converter) readResources() {
 	config, limits := c.config, c.App.Limits
 	resources := types.Resource{NanoCPUs: types.NanoCPUs(config.CPUS), MemoryBytes: config.MemLimit, Pids: config.PidsLimit}
 	if d := config.Deploy; d != nil {
+		// Tell the user about the keys that have no effect: all except restart_policy.condition and reservations.devices.
 		deploy := asMap(c.rawKeys["deploy"])
 		c.noteIgnoredExcept(config.Name, "deploy.restart_policy.", deploy["restart_policy"], "condition")
 		c.noteIgnoredExcept(config.Name, "deploy.resources.reservations.", asMap(deploy["resources"])["reservations"], "devices")

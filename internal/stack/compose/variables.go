@@ -22,6 +22,10 @@ import (
 
 // This file reads two kinds of variables. The stack's variables are substituted for ${NAME} in the Compose files, and come from Terraform and from
 // .env. A service's environment variables come from its keys environment and env_file.
+//
+// r.Variables holds only the variables from Terraform. r.variables holds all of the stack's variables, with ${PWD} set to ".". r.markedVariables is the
+// copy for compose-go, in which ${PWD} is a marker (pwdMark) that looks like an absolute path. compose-go would resolve "." against the folder of an
+// included file, but it leaves the marker alone, which unmarkPWD later turns into ".".
 
 var (
 	envLine = regexp.MustCompile(`^line (\d+): `)
@@ -49,15 +53,16 @@ func (r *reader) readVariables() error {
 		const defaultFormat = ""
 		read, err := r.readEnv(file, defaultFormat, types.Mapping(r.variables).Clone().Merge(fromEnvFiles).Merge(defaults).Resolve)
 		r.env.File = r.displayPath(file)
-		r.env.Missing = len(r.EnvFiles) == 0 && errors.As(err, new(missingError))
+		r.env.Missing = len(r.EnvFiles) == 0 && errors.As(err, new(missingError)) // only the default .env may be missing
 		if err != nil && !r.env.Missing {
 			return err
 		}
 		maps.Copy(fromEnvFiles, read)
 	}
 
+	// r.env.Sets lists the variables whose value comes from an env file, because Terraform doesn't override them.
 	r.env.Sets = slices.DeleteFunc(slices.Sorted(maps.Keys(fromEnvFiles)), func(name string) bool { _, set := r.variables[name]; return set })
-	// Merge keeps the values that are already set. In markedVariables, ${PWD} is a fake absolute path for compose-go; in variables, it is ".".
+	// Merge keeps the values that are already set.
 	r.markedVariables = types.Mapping(r.variables).Merge(fromEnvFiles).Merge(defaults)
 	r.variables = unmarkPWDInValues(r.markedVariables)
 	r.env.projectName = r.variables["COMPOSE_PROJECT_NAME"]
@@ -168,6 +173,8 @@ func (r *reader) environment(config types.ServiceConfig) (map[string]string, err
 		}
 		r.overrideEnv(absPath(r.projectFolder, file.Path), read)
 		maps.Copy(all, read)
+		// A stack that was created at an older compatibility level ignores names without a value. Support for them came with the keys of Docker Swarm,
+		// after which that level is named.
 		for _, name := range r.bareNames(file) {
 			if text, set := lookUp(name); set && r.honours(SwarmLevel, config.Name, "the variable "+name) {
 				all[name] = text
@@ -192,16 +199,16 @@ func (r *reader) bareNames(file types.EnvFile) (names []string) {
 	return names
 }
 
-// overrideEnv handles variables that are set both in Terraform and in a service's env_file, whose parsed content is read.
+// overrideEnv handles variables that are set both in Terraform and in a service's env_file. fileValues is the file's parsed content, and may be modified.
 //
 // If that file is also the stack's .env, the value from Terraform wins. Otherwise a database could get a new password through ${NAME} while its
 // client gets the old one through env_file. Any other file keeps its own value, and causes a note.
-func (r *reader) overrideEnv(file string, read map[string]string) {
+func (r *reader) overrideEnv(file string, fileValues map[string]string) {
 	for _, name := range slices.Concat(slices.Sorted(maps.Keys(r.Variables)), r.Secrets) {
-		switch text, has := read[name]; {
+		switch text, has := fileValues[name]; {
 		case !has || text == r.variables[name]:
 		case slices.Contains(r.envFiles(), file):
-			read[name] = r.variables[name]
+			fileValues[name] = r.variables[name]
 		default:
 			r.notes.Addf(Variables, "%s sets %s itself, and its services get that value. To use the stack's, write %[2]s=${%[2]s} there.",
 				r.displayPath(file), name)
@@ -233,7 +240,7 @@ func (s *scanner) unsetVariables(text string) []string {
 // or folder. Elsewhere, an unset variable is empty as in Compose, and causes a note. Only services for which runs returns true are checked.
 func (r *reader) checkUnset(runs func(service string) bool) error {
 	empty := map[string]bool{}
-	for _, v := range r.scalars {
+	for _, v := range r.scalars { // each scalar in the Compose files, with a keyPath such as ["services", "web", "image"]
 		inRunningService := len(v.keyPath) >= 3 && v.keyPath[0] == "services" && runs(v.keyPath[1])
 		if !inRunningService || slices.Contains(r.Overrides[v.keyPath[1]].Ignore, v.keyPath[2]) {
 			continue

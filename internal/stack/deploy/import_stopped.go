@@ -14,11 +14,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
+// An import copies existing data, such as a folder of the server, into a volume of the stack. It runs in a toolbox, which is a temporary container.
+//
 // This file handles imports whose source the services may write to until they stop. ImportAll creates the volume of such an import empty, because the new
 // instances need it to exist, and ImportStopped fills it during the downtime. The volume keeps the tag app.KeyImporting until the update succeeds, so that
 // the next attempt fills it again after a failure.
 
-// ImportStopped fills the volumes of the WaitsForStop imports. It must be called after all services have stopped and before the restore point is taken.
+// ImportStopped fills the volumes of the imports with WaitsForStop. It must be called after all services have stopped and before the restore point is taken.
 func (s Stack) ImportStopped(ctx context.Context, e *rollout.Engine) (warnings app.Warnings, err error) {
 	if !slices.ContainsFunc(s.Imports, func(imp Import) bool { return imp.WaitsForStop }) {
 		return nil, nil
@@ -34,7 +36,8 @@ func (s Stack) ImportStopped(ctx context.Context, e *rollout.Engine) (warnings a
 			continue
 		}
 		tags := map[string]string{app.KeyImported: s.originOf(e, imp.Volume.Common.Name())}
-		if s.mayMapIDsDifferently(ctx, e) { // without this key, Incus would refuse to attach the volume to the toolbox
+		// The new instances already have the volume. Incus only lets containers with different ID maps share a volume that has this key.
+		if s.mayMapIDsDifferently(ctx, e) {
 			tags[incus.ShiftedKey] = "true"
 		}
 		v, err := imp.tagUnfinished(ctx, store, tags)
@@ -95,7 +98,8 @@ func FinishImports(ctx context.Context, e *rollout.Engine, stack string, service
 	return err
 }
 
-// mayMapIDsDifferently reports whether a service may map its user IDs to other host IDs than the toolbox, the temporary container that does the copy.
+// mayMapIDsDifferently reports whether a service may map its user IDs to other host IDs than the toolbox does. It assumes so if it can't read a service's
+// settings.
 func (s Stack) mayMapIDsDifferently(ctx context.Context, e *rollout.Engine) bool {
 	for n := range s.Services {
 		if at, err := e.ToolboxHostFor(ctx, s.Services[n:n+1]); err != nil || volume.HasOwnIDs(at.Config) {
@@ -112,7 +116,7 @@ func (i Import) checkSource(ctx context.Context, e *rollout.Engine, host toolbox
 	}
 	return i.wrapError(toolbox.Use(ctx, e.Instances(), host, func(tools *toolbox.Toolbox) error {
 		err := i.mountSource(ctx, tools)
-		if errors.Is(err, toolbox.ErrMissing) && i.AdoptRoot != "" {
+		if errors.Is(err, toolbox.ErrMissing) && i.AdoptRoot != "" { // a folder below an entry of adopt_folders may be missing
 			return i.checkEmptyAllowed(ctx, tools)
 		}
 		return err

@@ -15,9 +15,9 @@ import (
 
 const (
 	stateFolder      = "/var/lib/homelab-ops-backup"
-	readyFile        = stateFolder + "/ready"  // exists once the first start has opened the repository
+	readyFile        = stateFolder + "/ready"  // exists once firstStart has succeeded
 	runLockFile      = stateFolder + "/turn"   // locked by the process that is running a backup, a check or a cleanup
-	pruneLockFile    = stateFolder + "/packs"  // locked shared by restores, and exclusively by pruning, which would move their data
+	pruneLockFile    = stateFolder + "/packs"  // restores take a shared lock, and pruning an exclusive one, because it moves the data that they read
 	needsCleanupFile = stateFolder + "/untidy" // exists from the start of a run until everything is cleaned up
 
 	// longWait is how long scheduled runs and restores wait for a lock or a failing repository (Process.maxWait). It is longer than the 30 minutes
@@ -50,17 +50,17 @@ func (p *Process) Serve(ctx context.Context) error {
 
 	go p.watchFreezes(ctx)
 	schedule := &scheduler{Process: p, cronSchedule: times}
-	for lastLogged := ""; p.Clock.Sleep(ctx, time.Second) == nil; {
+	for lastLogged := ""; p.Clock.Sleep(ctx, time.Second) == nil; { // once a second, until ctx ends
 		switch {
 		case schedule.isDue():
 			err = schedule.runDueStep(ctx)
 		case schedule.standby.isDue(): // the last run left database clusters to the agents of other nodes, and their backups are still awaited
 			err = schedule.standby.checkClusters(ctx)
-		case p.Machine.Exists(needsCleanupFile): // clean up, and run nothing afterwards
+		case p.Machine.Exists(needsCleanupFile): // only clean up
 			err = p.runAfterCleanup(ctx, func() error { return nil })
 		}
 
-		// Log an error only once while it repeats.
+		// Log an error only once while it repeats. Masked returns its text without secrets.
 		if text := p.Masked(err); text != lastLogged {
 			if lastLogged = text; err != nil {
 				p.Log.Print(text)
@@ -96,7 +96,7 @@ func (p *Process) firstStart(ctx context.Context) error {
 	// Taking a lock tests both the connection and the agent's permissions.
 	held, err := p.leases.Take(ctx, p.Settings.Project, lease.NameOf("agent", p.Settings.Instance), "check")
 	if err == nil {
-		err = held.Forget(ctx)
+		err = held.Forget(ctx) // release and delete the lock
 	}
 	if err != nil {
 		return fmt.Errorf("the agent can't use Incus at %s: %w", p.Settings.Address, err)
@@ -163,7 +163,8 @@ func (p *Process) recoverInterrupted(ctx context.Context) error {
 			continue
 		}
 		cause := errInterrupted
-		if owner == backup.WholeRun { // the status of the run as a whole, so ping_url gets one ping rather than one for each owner
+		// One extra entry has the status of the run as a whole. Only that one is reported to the user's ping_url, so that it gets a single ping.
+		if owner == backup.WholeRun {
 			cause = errors.Join(cause, p.ping(ctx, cause))
 		}
 		if err := p.recordEnd(ctx, self, owner, s, cause); err != nil {

@@ -75,20 +75,21 @@ func parseSnapshots(text []byte) (all []backup.Snapshot, err error) {
 
 	// Adding failedTag creates a copy of a snapshot, and an append-only server keeps the untagged original too. Both must count as failed.
 	failedEntries := slices.DeleteFunc(slices.Clone(entries), func(e resticSnapshot) bool { return !slices.Contains(e.Tags, failedTag) })
-	var after []string // for each element of all, the value of afterTag, which names the earlier backup to compare its size with
+	// A backup's baseline is the earlier backup with which its size is compared, to detect a loss of data. afterTag names it.
+	var baselines []string // one for each element of all
 	for _, entry := range entries {
 		if entry.owner() != "" {
 			isSameBackup := func(other resticSnapshot) bool { return other.Time.Equal(entry.Time) && other.owner() == entry.owner() }
 			failed := slices.ContainsFunc(failedEntries, isSameBackup)
 			all = append(all, entry.toSnapshot(failed))
-			after = append(after, entry.tagValue(afterTag))
+			baselines = append(baselines, entry.tagValue(afterTag))
 		}
 	}
 
 	// Link each backup that has lost most of its data to the last backup before the loss.
 	for n, s := range all {
 		if s.Complete {
-			all[n].LastBeforeLoss = backupBeforeLoss(s, after[n], all)
+			all[n].LastBeforeLoss = backupBeforeLoss(s, baselines[n], all)
 		}
 	}
 	return all, nil
@@ -107,7 +108,8 @@ func (r resticSnapshot) rank() int {
 }
 
 // owner returns the stack or App that a snapshot belongs to, or "" if no agent created the snapshot. The name is taken from the snapshot's path,
-// because unlike the host name and the tags, no restic command can change the path.
+// because unlike the host name and the tags, no restic command can change the path. A snapshot still counts as an agent's if the user has changed its host
+// name or removed ourTag, but not both.
 func (r resticSnapshot) owner() string {
 	if len(r.Paths) != 1 || path.Dir(r.Paths[0]) != backup.SourceFolder {
 		return ""

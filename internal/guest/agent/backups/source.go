@@ -23,7 +23,11 @@ import (
 // This file backs up an App whose instances form a database cluster, such as PostgreSQL or etcd. The backup is a snapshot of one member that has all
 // acknowledged writes, which is called the source. No instance is frozen, because that would stall commits on all members.
 //
-// Every agent that has a member on its node considers the cluster, but only the agent on the source's node takes the backup.
+// "Cluster" always means the database's cluster here, and a node is an Incus server. Every agent that has a member on its node considers the cluster, but
+// only the agent on the source's node takes the backup.
+//
+// The type app.Source (a workload's sourceSpec) is not that member. It is the App's recipe for finding it: a command that tests a member, and the name of the
+// data volume.
 
 const (
 	memberCheckTimeout = 10 * time.Second // for running app.Source.Command in one member
@@ -115,15 +119,15 @@ func membersOf(project inventory.Project, name string) ([]incus.Instance, error)
 	return members, nil
 }
 
-// checkMember returns an error unless a member has all acknowledged writes. It runs source.Command in the member, which tests exactly that.
-func (p *Process) checkMember(ctx context.Context, member incus.Instance, source *app.Source) error {
+// checkMember returns an error unless a member has all acknowledged writes. It runs spec.Command in the member, which tests exactly that.
+func (p *Process) checkMember(ctx context.Context, member incus.Instance, spec *app.Source) error {
 	if !member.Running() {
 		return fmt.Errorf("%s: it is not running", member.Name)
 	}
 	ctx, stop := context.WithTimeout(ctx, memberCheckTimeout)
 	defer stop()
 
-	result, err := p.restoreStore.Instances.Exec(ctx, member.Name, incus.ExecPost{Command: source.Command, Cwd: "/"})
+	result, err := p.restoreStore.Instances.Exec(ctx, member.Name, incus.ExecPost{Command: spec.Command, Cwd: "/"})
 	if err != nil {
 		return fmt.Errorf("%s: %w", member.Name, err)
 	}
@@ -168,6 +172,7 @@ func (j *backupJob) cloneSource(ctx context.Context) error {
 		}
 		return nil
 	}
+	// Nothing is frozen, because Moment.Freeze is empty. FreezeTimeout is needed anyway, because it also limits the time for the snapshot and for confirm.
 	_, err = j.cloneMoment(ctx, restore.Moment{Live: live, Purpose: self.Purpose(), FreezeTimeout: retry.CleanupTimeout, Confirm: confirm})
 	return err
 }
@@ -190,11 +195,13 @@ func (j *backupJob) readSource(ctx context.Context, source incus.Instance) (rest
 		return restore.Live{}, fmt.Errorf("could not find volume %s of %s", mounted.Volume, source.Name)
 	}
 
-	source.Config = inventory.Patched(source.Config, map[string]string{app.KeyPhase: string(app.Active)}) // the manifest describes only active instances
+	// The source may not be promoted yet. Present it as active, because the manifest describes only active instances.
+	source.Config = inventory.Patched(source.Config, map[string]string{app.KeyPhase: string(app.Active)})
 	return restore.Live{Instances: []incus.Instance{source}, Volumes: volumes}, nil
 }
 
-// sizeOfLogs returns the total size of the files in a folder of write-ahead logs. One element of the path may be the wildcard "*".
+// sizeOfLogs returns the total size of the files in the source's folder of write-ahead logs, which the backup records in logsTag. One element of the path
+// may be the wildcard "*".
 func (p *Process) sizeOfLogs(folder string) (size int64) {
 	if parent, rest, hasWildcard := strings.Cut(folder, "/*/"); hasWildcard {
 		for _, name := range p.Machine.List(parent) {
@@ -204,7 +211,7 @@ func (p *Process) sizeOfLogs(folder string) (size int64) {
 	}
 
 	for _, name := range p.Machine.List(folder) {
-		file, _ := p.Machine.Lstat(path.Join(folder, name))
+		file, _ := p.Machine.Lstat(path.Join(folder, name)) // a file that can't be read counts as empty
 		size += file.Size
 	}
 	return size

@@ -19,6 +19,9 @@ import (
 
 // This file determines the status of each instance of an owner (a stack, an App or a single instance), and raises alerts for instances that are
 // stopped, unhealthy or in a crash loop.
+//
+// An alert's Scopes name the things that it is about, such as an owner or an instance. While a poll can't determine the state of one of them
+// (result.unknownScopes), the alert is not resolved. An alert's grace is how long the problem must last before it is reported.
 
 // checkOwner raises the alerts for the replicas of an owner. It raises none while the owner is locked, because an apply stops instances on purpose.
 // If an apply was interrupted, it raises a single alert for that instead of one for each replica.
@@ -146,6 +149,7 @@ func (m *Monitor) statusOf(ctx context.Context, p project, i *inventory.Instance
 		if waiting := m.waitingStatus(ctx, raw); waiting != "" {
 			return waiting
 		}
+		// The monitor's own check of the instance, if it runs one, takes precedence over the health that the instance reports.
 		status := cmp.Or(launcher.Status(m.externalStatus(i)), m.instanceClient().Health(ctx, raw).Status)
 		m.recordHealth(p, i, status)
 		if status.IsReady() && m.pageAlert(i).Kind != "" {
@@ -199,7 +203,8 @@ type exitResult struct {
 // hasCompleted reports whether a stopped instance is a job that is allowed to exit and has not failed. An unknown exit status counts as success,
 // because a reboot may delete the record of it.
 func (m *Monitor) hasCompleted(ctx context.Context, raw incus.Instance) bool {
-	// Without the tag KeyExitPolicy, the instance is no job. One that must end counts as completed; only for one that may end is the exit status read.
+	// The tag KeyExitPolicy has three cases. If it is missing, the instance is no job. With MustEnd, a stopped instance always counts as completed. With
+	// MayEnd, its exit status decides.
 	if ends := raw.Config[app.KeyExitPolicy]; ends != app.MayEnd {
 		return ends == app.MustEnd
 	}
@@ -229,8 +234,8 @@ func (m *Monitor) detectCrashLoop(ctx context.Context, subject string, i *invent
 	history, isKnown := m.starts[subject]
 	isSameInstance := history.created.Equal(i.Created)
 
-	// A start by an apply is not a crash. An apply records the time of its start in the tag KeyStarted, and i.Restarted is nil unless there was a later
-	// start. Only an instance with a log volume has that tag. For the others, a new start counts as an apply's if the owner is locked.
+	// A start by an apply is not a crash. An apply records in the tag KeyStarted when it started the instance, and i.Restarted is nil unless there was a
+	// later start. Only an instance with a log volume has that tag. For the others, a new start counts as an apply's if an apply holds the owner's lock.
 	startedByApply := i.Config[app.KeyStarted] != "" && i.Restarted == nil
 	if i.Config[app.KeyStarted] == "" && isSameInstance && !lastStart.Equal(history.last) {
 		startedByApply = m.isLocked(ctx, ownerOf(i.Config))

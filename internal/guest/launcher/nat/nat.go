@@ -72,8 +72,8 @@ const (
 	Keep FlowAction = iota
 	// Forget deletes the entry, so that the client's next packet follows the current rules.
 	Forget
-	// Draining is an established connection on an outdated route. It may finish, but must be checked again: after a reset, its entry would capture new
-	// connections from the same source port for ten seconds.
+	// Draining keeps the entry for now, so that an established connection on an outdated route can finish. It must be checked again: after a reset, the
+	// entry would capture new connections from the same source port for ten seconds.
 	Draining
 )
 
@@ -95,8 +95,9 @@ func (v View) Classify(f Flow) FlowAction {
 	return Keep
 }
 
-// isOutdated reports whether frontend is one of the instance's published ports, and a flow from there to backend contradicts the current rules. That is the
-// case if the port is now forwarded elsewhere, or if the port is closed and backend is the instance.
+// isOutdated reports whether a flow contradicts the current rules. frontend is the address to which the client sends, and backend is where NAT delivers the
+// packets. A flow is outdated if frontend is or was one of the instance's published ports, and either that port is now forwarded elsewhere, or it is
+// closed and backend is the instance.
 func (v View) isOutdated(protocol byte, frontend, backend netip.AddrPort) bool {
 	if !slices.ContainsFunc(v.ownRules, func(r Rule) bool { return v.matches(r, protocol, frontend) }) {
 		return false
