@@ -34,7 +34,7 @@ func execCommand(s *serverOptions) *cobra.Command {
 		Example:           "  homelabops exec shop web sh\n  homelabops exec -T shop db pg_dumpall -U postgres >dump.sql",
 		ValidArgsFunction: s.completeNames(2),
 	}
-	cmd.Flags().SetInterspersed(false)
+	cmd.Flags().SetInterspersed(false) // flags after NAME may belong to the command, so leave them to splitAtDash
 	var f execFlags
 	cmd.Flags().StringVarP(&f.user, "user", "u", "", "run as `USER[:GROUP]`, by name or number")
 	cmd.Flags().StringVarP(&f.folder, "workdir", "w", "", "run in this folder")
@@ -44,7 +44,7 @@ func execCommand(s *serverOptions) *cobra.Command {
 	hasInput := cmd.Flags().BoolP("interactive", "i", true, "pass on the input")
 	hasTerminal := cmd.Flags().BoolP("tty", "t", true, "give the command a terminal, if this is one")
 
-	var target, command []string
+	var target, command []string // target is NAME [SERVICE]; Args sets both for RunE
 	cmd.Args = func(cmd *cobra.Command, words []string) (err error) {
 		target, command, err = splitAtDash(cmd, words)
 		return cmp.Or(err, argsBetween(1, 2)(cmd, target), argsBetween(1, len(words))(cmd, command))

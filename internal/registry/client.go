@@ -120,8 +120,8 @@ func (c *Client) Digest(ctx context.Context, name Name) (string, error) {
 	})
 }
 
-// withSession logs in to a repository, calls read, and classifies the error. To avoid waiting again and again for an offline registry, it disables retries
-// once a read has exhausted them, and then fails without a request while the outage is current.
+// withSession logs in to a repository, calls read, and classifies the error. It avoids waiting again and again for an offline registry: once a read has
+// used up its retries, later reads get none. And a read without retries returns the previous error at once, with no request, if that error is recent.
 func (c *Client) withSession(ctx context.Context, name Name, read func(context.Context, *session) error) error {
 	previous := c.outages.get(name.Remote)
 	if previous.retriesExhausted {
@@ -131,7 +131,7 @@ func (c *Client) withSession(ctx context.Context, name Name, read func(context.C
 		return previous.err
 	}
 
-	name.Reference = ""
+	name.Reference = "" // one session serves all tags and digests of a repository
 	s, err := c.sessions.get(ctx, c.clock, name, func() (*session, error) { return c.openSession(ctx, name) })
 	if err == nil {
 		err = read(ctx, s)

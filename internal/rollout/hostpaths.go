@@ -37,7 +37,7 @@ func (e *Engine) ToolboxHostFor(ctx context.Context, group []plan.Request) (tool
 // toolboxHost returns the settings for a toolbox that resembles an instance of App a on the given node.
 func toolboxHost(s site.Site, a renderer.App, spec renderer.Spec, node string) toolbox.Host {
 	host := toolbox.Host{Owner: cmp.Or(a.Owner, a.Name)}
-	host.Config, host.Devices = s.Expand(spec)
+	host.Config, host.Devices = s.Expand(spec) // including those from the profiles
 	if s.Mode == fleet.Cluster {
 		host.Node = node
 	}
@@ -56,6 +56,7 @@ func adaptHostPaths(ctx context.Context, r *run) error {
 			continue
 		}
 
+		// c.Fit inspects the paths from the toolbox, and adapts c.Devices. Those are a copy, so the spec changes only if Fit succeeds.
 		host := toolboxHost(r.site, r.want.App, rep.want.Spec, rep.node)
 		c := hostpath.Container{Paths: r.want.App.HostPaths, Devices: maps.Clone(rep.want.Spec.Devices), Config: host.Config, Old: rep.Current, Warn: r.warn}
 		r.log(ctx, "look at its paths on the server", nil)
@@ -79,7 +80,7 @@ func adaptHostPaths(ctx context.Context, r *run) error {
 
 // checkHostPaths returns an error if the rollout would stop an old instance although a host path that the new instance needs is missing. The old
 // instance often needs the same path, so a rollback couldn't start it either. If only the old instance needs a missing path, checkHostPaths makes
-// that device optional.
+// that device optional in the old instance, so that a rollback can start it.
 func (r *run) checkHostPaths(ctx context.Context) error {
 	for _, rep := range r.replicas {
 		stopsOldFirst := r.plan.Downtime != "" && rep.Action == plan.Replace

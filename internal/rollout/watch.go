@@ -33,6 +33,7 @@ func (r *run) watchOf(ctx context.Context, rep *replica, config map[string]strin
 
 	w := health.WatchOf(ctx, r.kind, rep.next.App, config, r.want.Watch.Timing, r.want.Health.Timeout)
 	isCluster := r.members != nil
+	// Only interchangeable replicas that get connections, within a stack or through published ports, can stand in for each other.
 	hasIndependentReplicas := len(r.want.ReplicaList()) > 1 && !isCluster
 	if hasIndependentReplicas && (r.want.App.IsService() || len(r.want.App.Ports) > 0) {
 		w.Group = r.site.Project + "/" + r.appName // names the replicas that can take over each other's connections
@@ -40,8 +41,8 @@ func (r *run) watchOf(ctx context.Context, rep *replica, config map[string]strin
 	return w
 }
 
-// committedWatchOf returns the watch for after the commit. It adds the reactions that would interfere with a health gate: restarting an unhealthy
-// program, and passing its connections to another replica.
+// committedWatchOf returns the watch for after the commit, when the rollout can no longer fail. It adds the reactions that would interfere with a health
+// gate: restarting an unhealthy program, and passing its connections to another replica.
 func (r *run) committedWatchOf(ctx context.Context, rep *replica, config map[string]string) launcher.Watch {
 	w := r.watchOf(ctx, rep, config)
 	if r.want.Watch.Restarts && r.whyNoRestart(rep.want.Spec, w) == "" {
@@ -59,7 +60,7 @@ func (r *run) committedWatchOf(ctx context.Context, rep *replica, config map[str
 // whyNoRestart returns the reason why an unhealthy instance can't be restarted automatically, or "" if it can.
 func (r *run) whyNoRestart(spec renderer.Spec, w launcher.Watch) string {
 	switch {
-	case len(w.Probes) == 0 && r.plan.Class.AllowsRolling():
+	case len(w.Probes) == 0 && r.plan.Class.AllowsRolling(): // rolling updates are taken as the sign of a cluster
 		return "the members of a cluster run no health check by themselves"
 	case len(w.Probes) == 0:
 		return "it runs no health check by itself. That takes a container image, a check with http, tcp or a command, and a project that allows " +
@@ -81,7 +82,8 @@ func (r *run) commitWatches(ctx context.Context) error {
 
 		config := maps.Clone(i.Config)
 		if port := rep.next.GivenUpPort; port != 0 {
-			// The instance never listened on this guessed port. The promotion records that in a tag, but i may have been read earlier.
+			// The provider guessed a port for the health check, but the instance never listened on it, so the watch must not check it. The promotion
+			// has recorded that in a tag, but i may have been read before that.
 			config[app.KeyUnanswered] = strconv.Itoa(port)
 		}
 		tags := r.monitoringTags(ctx, rep, config, r.committedWatchOf(ctx, rep, config))
@@ -113,6 +115,7 @@ func (r *run) restartWarnings(ctx context.Context, found image.Image) []inventor
 // predictNoRestart is like whyNoRestart, but for a plan: it predicts the watch that the replica's instance will have after task t.
 func (r *run) predictNoRestart(ctx context.Context, t plan.Task, found image.Image) string {
 	old := cmp.Or(r.seen.Replicas[t.Replica.Key], &inventory.Replica{}).Active
+	// A new instance gets the tags for its image, and a watch if it is an OCI container in a project that allows raw.lxc. An existing one stays as it is.
 	config := health.ImageTags(r.kind, found.Config, found.Fingerprint, old)
 	isWatched := found.IsOCI && container.AllowsLowLevel(r.site)
 	if !t.Creates() && old != nil {

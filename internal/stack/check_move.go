@@ -40,10 +40,11 @@ func (c nodeChecker) checkMove(ctx context.Context) error {
 
 	c.findings.move = &move.Move{
 		Stack: c.builder.Input.Name, Pools: d.Pools, Apps: mapSlice(d.Services, func(want plan.Request) string { return want.App.Name }),
+		// What the stack has on unavailable nodes: the instances to give up now, and those given up earlier that can be deleted now.
 		ToAbandon: recordsOf(c.change.copiesToAbandon), ToRetire: recordsOf(c.change.copiesToRetire),
 	}
 
-	// Volumes only move when the stack is created or recreated.
+	// Volumes only move when the stack is created, or when an update stops all services. A rolling or a replacing update leaves services running.
 	kind := c.change.Strategy.Kind
 	if c.change.priorState != nil && !c.change.GetsNewInstances() {
 		return nil
@@ -74,7 +75,7 @@ func (s *Service) Nodes() (nodes []string) {
 	return slices.Compact(slices.Sorted(slices.Values(nodes)))
 }
 
-// checkServerPaths handles a service that moves to another node and uses folders or devices of the server. It adds a warning, and makes the apply
+// checkServerPaths handles a service that moves to another node and uses folders or devices of its node. It adds a warning, and makes the apply
 // verify that the folders have files on the new node, so that the service doesn't start on an empty folder.
 func (c nodeChecker) checkServerPaths(want plan.Request) {
 	former := c.builder.formerNodes(want.App.Name)
@@ -94,6 +95,7 @@ func (c nodeChecker) checkServerPaths(want plan.Request) {
 			if !isData {
 				continue
 			}
+			// If the old node is lost with its data, and the folder is part of the backup, the restore fills it on the new node.
 			comesFromBackup := c.change.losesData(c.deployed) && c.builder.RestoresBackup && c.builder.Backup.FolderOf(source) != ""
 			if comesFromBackup {
 				continue
@@ -116,6 +118,7 @@ func (c nodeChecker) checkImportNodes() error {
 		var nodes []string
 		for _, s := range c.deployed.services.Sorted() {
 			config, _ := s.Config()
+			// An adopted folder has already been replaced by a volume, so the service no longer uses it.
 			usesIt := func(use app.FolderUse) bool { return !use.Adopted && app.PathIsWithin(use.Path, path.Clean(one.From)) }
 			isOnAllNodes := slices.Contains(s.SharedFolders, path.Clean(one.From)) // the folder is in shared storage
 			if !isOnAllNodes && slices.ContainsFunc(app.FolderUses(c.builder.Input.Name, config.App.Devices), usesIt) {
@@ -137,7 +140,7 @@ func (c nodeChecker) checkImportNodes() error {
 // an interrupted apply may have abandoned all of them.
 func (b appBuilder) formerNodes(name string) []string {
 	nodes := cmp.Or(b.existingServices[name], &Service{}).Nodes()
-	for _, nodeCopy := range b.cluster.Copies {
+	for _, nodeCopy := range b.cluster.Copies { // what the stack has on each offline or evacuated node
 		if len(nodes) == 0 && slices.ContainsFunc(nodeCopy.Instances, func(instance string) bool { return mayBelongTo(name, instance) }) {
 			nodes = []string{nodeCopy.Node}
 		}
@@ -169,7 +172,7 @@ func (c nodeChecker) warnOfClients(ctx context.Context) error {
 			return slices.Contains(slices.Collect(maps.Values(app.Uses(raw.Config))), s.Want.App.Name)
 		})
 		switch owner := app.StackOf(raw.Config); {
-		case raw.Location == c.builder.Node || owner == c.builder.Input.Name:
+		case raw.Location == c.builder.Node || owner == c.builder.Input.Name: // on the stack's node, or part of the stack
 		case slices.Contains(peers, owner):
 			clients = append(clients, fmt.Sprintf("stack %s on %s", owner, raw.Location))
 		case uses:

@@ -25,9 +25,11 @@ func (c *forecaster) warnOfImportSizes(ctx context.Context) {
 	}
 }
 
-// permissionWarnings warns about local files whose permissions have changed since the last apply, which causes an update. Copying a configuration to
-// another place can change permissions unnoticed. If that happens between saving a plan and applying it, Terraform reports a bug in the provider, and
-// the provider cannot tell that case from a new plan.
+// permissionWarnings warns about local files whose permissions have changed since the last apply. That causes an update, and can happen unnoticed when a
+// configuration is copied to another place.
+//
+// If it happens between saving a plan and applying it, Terraform plans again, gets a different result, and blames the provider for an "inconsistent final
+// plan". The provider cannot tell that second planning from a new plan, so the warning always mentions this case.
 func permissionWarnings(services []ServiceChange, running Services) (warnings app.Warnings) {
 	for _, s := range services {
 		now := running[s.Want.App.Name]
@@ -53,7 +55,7 @@ func (r *record) pathsWithChangedPermissions(a renderer.App) (paths []string) {
 	}
 
 	for _, v := range a.Volumes {
-		if v.Common == nil {
+		if v.Common == nil { // only the volumes of the stack get local files
 			continue
 		}
 		name, private := v.Common.Name(), compose.PrivatePaths(v.Common)
@@ -63,7 +65,8 @@ func (r *record) pathsWithChangedPermissions(a renderer.App) (paths []string) {
 			privacyChanged := slices.Contains(private, f.Path) != slices.Contains(r.PrivatePaths[name], f.Path)
 			// The digest covers the executable bit, so a file that differs only in that bit matches once the bit is inverted.
 			switch {
-			case !existed || (!privacyChanged && copied != toggleExecutable(f).Digest()): // a new file, or no change of permissions was detected
+			case !existed: // a new file
+			case !privacyChanged && copied != toggleExecutable(f).Digest(): // neither kind of change
 			case v.IsFile():
 				paths = append(paths, v.Path)
 			default:
@@ -104,8 +107,8 @@ func (c *forecaster) warnOfConflicts(ctx context.Context) {
 	}
 }
 
-// findFiles reads the given paths from the named volume. For a file that is about to move from an instance into the volume, it returns the instance's copy.
-// Such a volume holds a single file, at the path renderer.OnlyFile.
+// findFiles reads the given paths from the named volume. Earlier releases kept a mounted file in the instance. If the apply is about to move such a file
+// into the volume, findFiles returns the instance's copy instead, under renderer.OnlyFile, the fixed path of the file in a single-file volume.
 func (c *forecaster) findFiles(ctx context.Context, name string, paths []string) (map[string]*incus.FoundFile, error) {
 	if moved, moves := c.facts.movedFiles.byVolume[name]; moves {
 		return map[string]*incus.FoundFile{renderer.OnlyFile: moved.sharedCopy}, nil
@@ -128,7 +131,7 @@ func conflictWarnings(v renderer.Volume, found map[string]*incus.FoundFile) (war
 		}
 	}
 	for _, path := range v.Common.Removed {
-		if found[path] != nil && !volume.Untouched(*found[path], v.Common.Copied[path]) {
+		if found[path] != nil && !volume.Untouched(*found[path], v.Common.Copied[path]) { // it no longer has the digest with which it was copied
 			warnings.Addf("Deleted files are kept", "volume %s keeps %s, because a service has changed it.", v.Common.Name(), path)
 		}
 	}

@@ -21,10 +21,10 @@ import (
 
 // Service describes an existing service of a stack. It is saved in Terraform's private state, so its JSON names are part of app.Format.
 type Service struct {
-	summary
-	Ended bool `json:"ended,omitempty"` // the service's program has exited normally, so its instances stay stopped
-	// Listings holds the digests of the entries that the Docker socket serves for the instances. It is empty unless the Incus project has a
-	// homelabops_docker_socket.
+	summary      // what a plan needs to know about the service, such as its name and image
+	Ended   bool `json:"ended,omitempty"` // the service's program has exited normally, so its instances stay stopped
+	// Listings holds the digests of the descriptions under which a homelabops_docker_socket, an emulated Docker API, lists the instances as containers.
+	// It is empty unless the Incus project has such a socket.
 	Listings []string `json:"listings,omitempty"`
 
 	Observed inventory.App            `json:"-"` // the instances, as read from the server
@@ -140,8 +140,8 @@ func (all Services) wasInterrupted() bool {
 	return slices.ContainsFunc(all.Sorted(), func(s *Service) bool { return s.Observed.WasInterrupted() })
 }
 
-// explainDrift marks the drift of all services as possibly caused by an interrupted apply if any one service was interrupted. An apply also closes
-// the ports of services that it does not otherwise change.
+// explainDrift marks drift as possibly caused by an interrupted apply. One interrupted service is enough to mark the drift of all, because an apply
+// also closes the ports of services that it does not otherwise change.
 func (all Services) explainDrift() {
 	interrupted := all.wasInterrupted()
 	for _, s := range all {
@@ -164,15 +164,16 @@ func (s *Service) readDetails(ctx context.Context, e *rollout.Engine) (err error
 	if s.record != nil {
 		s.summary = s.record.Summary
 		rendered, err := plan.Render(ServiceKind, s.record.Config.load())
-		// Trust the recorded configuration only if it reproduces both hashes on the instance: that of the settings which need a new instance (Cold), and
-		// that of the settings which are updated in place.
+		// Trust the recorded configuration only if it renders, and reproduces both hashes on the instance: that of the settings which need a new
+		// instance (Cold, stored as Tags.Spec), and that of the settings which are updated in place.
 		if now := rendered[first.Tags.Replica]; err == nil && now.Cold == first.Tags.Spec && now.InPlace == first.Tags.InPlace {
 			s.Rendered = rendered
 			plan.FindDrift(s.Observed, rendered)
 		}
 	}
 
-	// The service has ended if each stopped instance is known to have exited successfully, and was not stopped by the provider.
+	// The service has ended if each stopped instance is known to have exited successfully, and was not frozen, stopped by an update (Suspended) or
+	// stopped by running = false (Halted). The exit policy says whether the program must exit, as a job does, or only may.
 	stopped := slices.DeleteFunc(s.Observed.Instances(), func(i *inventory.Instance) bool { return i.Running() })
 	s.Ended = len(stopped) > 0
 	for _, i := range stopped {
@@ -202,7 +203,7 @@ func (all Services) WasCreated() bool {
 	return !all.Empty() && !all.any(func(s *Service) bool { return s.Observed.Unfinished() })
 }
 
-// adoptedFolders returns the server folders that volumes have already replaced, for compose.Input.CopiedFolders.
+// adoptedFolders returns the server folders whose data has been copied into volumes, which are now mounted in their place.
 func (all Services) adoptedFolders() (folders []string) {
 	for _, s := range all.Sorted() {
 		folders = slices.AppendSeq(folders, maps.Values(s.AdoptedFolders))

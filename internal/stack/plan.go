@@ -44,6 +44,7 @@ func (d *Draft) planProject(project *compose.Project, level compose.Level, prior
 	p.followTags()
 	p.warnOfStopped()
 
+	// The strategy says how the stack as a whole is updated: in place, rolling, or with downtime.
 	p.markMovesWithoutDowntime()
 	p.Strategy = p.chooseStrategy()
 	p.passOnStrategy()
@@ -56,8 +57,8 @@ func (p *planner) currentImage(s compose.Service) compose.Image {
 	return cmp.Or(p.existingServices[s.App.Name], &Service{}).ImageInfo
 }
 
-// chooseNodes assigns the replicas to nodes, and decides what happens to the stack's instances on offline nodes. It sets p.Refusal or p.Outage if
-// planning cannot continue.
+// chooseNodes assigns the replicas to nodes, and decides what happens to the stack's instances on offline nodes. If planning cannot continue, it sets
+// p.Refusal (the replicas cannot be placed) or p.Outage (an unavailable node blocks the change).
 func (p *planner) chooseNodes() {
 	var err error
 	p.lostNodes = p.findLostNodes()
@@ -68,6 +69,7 @@ func (p *planner) chooseNodes() {
 	}
 
 	if p.cluster != nil {
+		// A "copy" is what the stack has on one unavailable node. The change may abandon it, and then plans as if those instances did not exist.
 		p.classifyCopies()
 		p.warnOfStuckServices()
 		p.warnOfManagers()
@@ -122,6 +124,8 @@ func (c Change) runningBuild(s ServiceChange) plan.Expected {
 func (c Change) withPlan(s ServiceChange) ServiceChange {
 	s.Want.RestorePoint = c.RestorePoint
 	s.Want.Prior = plan.Prior{New: s.observed().First() == nil, Replaced: c.Replaced, App: s.observed(), RestorePoint: c.RestorePoint}
+	// A return to a restore point happens only if the argument differs from its prior value. The two are equal for a new or freshly imported stack, so
+	// that a restore_point that was left in the configuration doesn't rewind its data.
 	if c.wasApplied() {
 		s.Want.Prior.RestorePoint = c.priorState.RestorePoint
 	}
@@ -141,7 +145,8 @@ func (p *planner) passOnStrategy() {
 	rolls := p.Strategy.Kind == plan.StackRolling
 	for n, s := range p.Services {
 		s.Want.Stack = p.Strategy.Kind
-		// A service is rolled if it has instances to change in a rolling update, or if it only moves to other nodes.
+		// There are two exceptions. In a rolling update, a service that keeps its instances is updated in place. And a service that can move to other
+		// nodes without downtime is rolled, whatever the stack's strategy is.
 		if rolls && !s.changesReplicas() {
 			s.Want.Stack = plan.StackInPlace
 		}
@@ -150,8 +155,8 @@ func (p *planner) passOnStrategy() {
 		}
 		s.Want.KeepsRunning = p.keepsRunning(s)
 		s.Want.StaysOpen = s.Want.KeepsRunning && !p.closesPorts(s)
-		s.Want.RootDisk = p.rootDiskOf(s)
-		if s.Want.StartsFirst() {
+		s.Want.RootDisk = p.rootDiskOf(s) // whether a rollback also resets the root disk
+		if isRolled := s.Want.StartsFirst(); isRolled {
 			s = p.withPlan(s)
 		}
 		p.Services[n] = s

@@ -33,7 +33,7 @@ type appBuilder struct {
 	hasFixedAddresses bool // each replica keeps its IP address across instances and nodes
 	// spansCluster is set if the stack's network reaches all nodes of the cluster.
 	spansCluster   bool
-	abandonedNames []string // the names of abandoned instances on nodes that are still offline
+	abandonedNames []string // the names of the instances that an earlier apply gave up, on nodes that are still offline
 	lostNodes      []string // offline nodes that the change doesn't wait for
 }
 
@@ -50,9 +50,9 @@ func (b appBuilder) desiredState(s compose.Service, image compose.Image) (plan.D
 	b.setReplicas(s, &want)
 	b.setCheckTiming(s, &want)
 
-	if b.Network.Uplink != "" {
+	if b.Network.Uplink != "" { // with an uplink, the stack has an overlay network instead of bridges
 		b.attachToOverlay(s.Name, &want)
-		maps.Copy(want.App.Devices["eth0"], s.NIC)
+		maps.Copy(want.App.Devices["eth0"], s.NIC) // the interface's settings from the Compose files, such as its MAC address
 	}
 	return want, gate
 }
@@ -75,6 +75,7 @@ func (b appBuilder) withOverrides(s compose.Service) compose.Service {
 	s.App.Devices = maps.Clone(s.App.Devices)
 	maps.Copy(s.App.Devices, o.Devices)
 	s.App.HostPaths = maps.Clone(s.App.HostPaths)
+	// HostPaths describes the devices from bind mounts. An entry no longer applies if an override has replaced its device.
 	maps.DeleteFunc(s.App.HostPaths, func(name string, _ renderer.HostPath) bool { return o.Devices[name] != nil })
 
 	if s.Deploy.Global && b.spansCluster {
@@ -92,7 +93,8 @@ func (b appBuilder) appOf(s compose.Service, image compose.Image) (a renderer.Ap
 	b.applyVolumeSettings(&a)
 
 	if b.Node != "" || b.cluster != nil {
-		a.Config["cluster.evacuate"] = "stop" // on another node, a service would lack its volumes and the other services
+		// When Incus evacuates a node, it must not move the instance: on another node, it would lack its volumes and the other services.
+		a.Config["cluster.evacuate"] = "stop"
 	}
 	for key, value := range o.Config {
 		if key == renderer.RawLXCKey && a.Config[key] != "" {
@@ -106,14 +108,14 @@ func (b appBuilder) appOf(s compose.Service, image compose.Image) (a renderer.Ap
 	a.Version = b.versionOf(s)
 	a.Profiles = b.Profiles
 	a.StoragePool = b.StoragePool
-	if usesSecrets(a) {
+	if usesSecrets(a) { // a new version of the secrets changes only the services that use them
 		a.SecretsVersion = fmt.Sprint(b.SecretsVersion)
 	}
 	return a, gate
 }
 
-// versionOf returns the version in the service's image tag, or else the version in `overrides`, which may be left over from an earlier update. Up to
-// commit 5d182c05 the override took precedence, so a service that already runs with the override keeps it until its image changes.
+// versionOf returns the version in the service's image tag, or else the version in `overrides`. The tag wins, because the override may be left over from
+// an earlier update. Releases up to 5d182c05 let the override win, so a service that already runs with the override keeps it until its image changes.
 func (b appBuilder) versionOf(s compose.Service) string {
 	written := b.Overrides[s.Name].Version
 	if before := b.existingServices[s.App.Name]; before != nil && before.Image == s.App.Image && before.Version == written {
@@ -134,7 +136,8 @@ func usesSecrets(a renderer.App) bool {
 	return slices.ContainsFunc(texts, renderer.HasPlaceholder)
 }
 
-// pageOf returns the settings for the service's HTTP page check. A health check in `overrides` turns the page check off, unless `page` is set as well.
+// pageOf returns the settings for the service's page check, which compares the HTTP responses of the new version with those of the old one. A health
+// check in `overrides` turns the page check off, unless `page` is set as well.
 func (b appBuilder) pageOf(s compose.Service) page.Settings {
 	settings := s.Page
 	settings.Proxy = s.Backends().DefaultRole() // whether the service is a reverse proxy, judging by this stack alone
@@ -154,13 +157,14 @@ func (b appBuilder) setCheckTiming(s compose.Service, want *plan.DesiredState) {
 	o := b.Overrides[s.Name]
 	want.Health = cmp.Or(o.Checks, b.DefaultChecks)
 
+	// Watch is for the checks that an instance runs by itself between applies. s.Heals means that it restarts when it is unhealthy.
 	want.Watch = plan.Watch{Timing: app.Timing{Interval: o.Interval}.Or(s.Timing), Restarts: s.Heals}
 
 	want.App.HealthTimeoutSet = o.HasTimeout || s.CheckTimeout > 0
 	if !o.HasTimeout {
 		want.Health.Timeout = cmp.Or(s.CheckTimeout, want.Health.Timeout)
 	}
-	if b.Policy.FollowsWork { // the deadline is only a default, so it must leave time for the Compose healthcheck
+	if hasDefaultDeadline := b.Policy.FollowsWork; hasDefaultDeadline { // extend it to the time that the Compose healthcheck may take
 		want.Rollout.HealthyDeadline = max(want.Rollout.HealthyDeadline, s.Deadline+want.Rollout.MinHealthyTime)
 	}
 }

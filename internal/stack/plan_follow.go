@@ -15,7 +15,7 @@ import (
 )
 
 // This file implements the following of image tags: if a tag now points to a new build, the services with that image are updated to it. An update can
-// be held back, for example if it is unsafe for the data. Package follow has the rules, and Memory.ImageTags the state.
+// be held back, for example if it is unsafe for the data. Package follow has the rules, and PrivateState.ImageTags the state.
 
 // followTags plans an update for each image whose tag has moved. Services with the same image are updated together or not at all.
 func (p *planner) followTags() {
@@ -34,7 +34,7 @@ func (p *planner) followTags() {
 			continue
 		}
 
-		p.Unattended = !changesAnyway
+		p.Unattended = !changesAnyway // true if moved tags are the only reason for new instances
 		for n, s := range p.Services {
 			if s.runsImage(tag.Image) {
 				s.movedTag = &tag.Record
@@ -62,7 +62,8 @@ func (c Change) followedTags() map[string]follow.Record {
 	return all
 }
 
-// keepVersions keeps the current version for each service whose `version` override refers to a build that the service does not get in this change.
+// keepVersions keeps the current version for each service whose `version` override refers to a build that the service does not get in this change. The
+// user sets that override to accept a new build, so it must not be applied to the instances of the old one.
 func (p *planner) keepVersions() {
 	p.Overrides = maps.Clone(p.Overrides)
 	for n, s := range p.Services {
@@ -90,8 +91,8 @@ func (c Change) whyHeld(tag follow.Tag) string {
 		s = c.deciderFor(s) // a database client follows the decision for its server
 		u := c.updateOf(s, &tag.Record)
 		why := u.HoldReason()
-		// If the database can't start on its old data, use the message that is worded for stacks. Only the presence of a refusal matters here, so
-		// its last argument, a hint for the message, is empty.
+		// If the reason is that the new database can't start on the old data, use the message that is worded for stacks. Refusal only serves as a
+		// test here, so its last argument, a hint for its message, is empty.
 		if why != "" && u.Database.Refusal(u.NextDatabase, u.VersionArg, "") != "" {
 			return u.Database.StackRefusal(u.NextDatabase, u.VersionArg, s.Name)
 		}
@@ -105,19 +106,21 @@ func (c Change) whyHeld(tag follow.Tag) string {
 // updateOf describes the update of a service to the latest build of its tag, for package follow. The update counts as affecting data if any service
 // of the stack has data, because a new version can migrate the data of other services too.
 func (c Change) updateOf(s ServiceChange, record *follow.Record) follow.Update {
-	// Running is the running build. Plan and OldImagePlan are the plans with and without the new build, and VersionArg is the user's `version` override.
+	// Plan and OldImagePlan stand for the plans with and without the new build. Only the latter exists yet, so it serves as both. VersionArg is the
+	// user's `version` override.
 	u := follow.Update{
 		From: record.Running.Version, To: record.Latest.Version, Plan: s.Plan, OldImagePlan: s.Plan,
 		Database: record.Running.DatabaseOrZero(), NextDatabase: record.Latest.DatabaseOrZero(), VersionArg: c.Overrides[s.Name].Version,
 	}
 	if s.existing != nil {
-		u.Database = c.databaseOf(s) // the registry may no longer have the current build
+		u.Database = c.databaseOf(s) // prefer what is known from the service itself, because the registry may no longer have the running build
 	}
+	// If the user has allowed this major upgrade with upgrade_to, treat the new version as accepted and the data as converted, so that nothing holds it.
 	if c.allowsUpgrade(s.Name, u.NextDatabase) && u.Database.Precedes(u.NextDatabase) {
 		u.VersionArg = cmp.Or(u.To, u.NextDatabase.Version)
-		u.Database = u.NextDatabase // the major upgrade converts the data to the new version
+		u.Database = u.NextDatabase
 	}
-	u.Plan.To = u.VersionArg
+	u.Plan.To = u.VersionArg // HoldReason takes this as the version that the user has accepted
 	u.HasData = u.Database.Software != "" || slices.ContainsFunc(c.Services, func(other ServiceChange) bool {
 		return record.HasData(other.Want.App) || c.joinsOtherStacks(other)
 	})
@@ -155,7 +158,7 @@ func (m *PrivateState) RecordApply(ctx context.Context, c Change, committed bool
 		}
 	}
 	m.rejectRevertedBuilds(c)
-	m.Services = c.waitingServices() // all other services can be read from the server
+	m.Services = c.waitingServices() // remember only those that have no instance because their node is lost; the others can be read from the server
 	if !c.FollowTags {
 		m.ImageTags = nil
 	}

@@ -18,7 +18,7 @@ import (
 
 // sharedRoot returns the stack's top-level folder in shared storage, or "" if the stack does not use shared storage.
 func (b appBuilder) sharedRoot() string {
-	if b.SharedStorage == "" || b.cluster == nil || b.Node != "" {
+	if b.SharedStorage == "" || b.cluster == nil || b.Node != "" { // not configured, or the stack runs on a single server or node anyway
 		return ""
 	}
 	return path.Join(b.SharedStorage, cmp.Or(b.Network.Project, "default"), b.Input.Name)
@@ -33,7 +33,7 @@ func (b appBuilder) withStorageChoices(imageOf func(compose.Service) compose.Ima
 	users := mapSlice(b.Project.Services, func(s compose.Service) volumeUser { return b.volumeUser(s, imageOf(s)) })
 	b.storageChoices = chooseStorage(users, b.VolumeSettings)
 	if len(b.sharedFolders()) > 0 {
-		b.Backup = b.Backup.WithShared(b.sharedRoot())
+		b.Backup = b.Backup.WithShared(b.sharedRoot()) // include the stack's folder in its backups
 	}
 
 	for _, s := range b.Project.Services {
@@ -44,8 +44,8 @@ func (b appBuilder) withStorageChoices(imageOf func(compose.Service) compose.Ima
 	return b, nil
 }
 
-// otherDatabases matches database images that compose.Service.Database does not cover. Adding a name would move the volumes of running stacks out of
-// shared storage.
+// otherDatabases matches database images that compose.Service.Database does not cover. A database's volumes stay local, so adding a name here would move
+// the volumes of running stacks out of shared storage.
 var otherDatabases = regexp.MustCompile(`/(cassandra|clickhouse(-server)?|cockroach|couchdb|elasticsearch|etcd|influxdb|meilisearch|mongodb|` +
 	`mssql/server|neo4j|opensearch|percona(-server)?|prometheus|qdrant|victoria-metrics)$`)
 
@@ -61,7 +61,7 @@ func (b appBuilder) volumeUser(s compose.Service, image compose.Image) volumeUse
 		b.dropCoveredImageVolumes(&a, len(s.App.Volumes))
 	}
 	for _, v := range a.Volumes {
-		if v.Common != nil {
+		if v.Common != nil { // a volume of the stack, as opposed to a per-replica or an external one
 			u.volumes = append(u.volumes, *v.Common)
 		}
 	}
@@ -127,8 +127,9 @@ func (s ServiceChange) changesSharedFolders() bool {
 // hasPortableData reports whether the service can move to another node together with its data: all of the data is in shared storage, and a second
 // instance may use it at the same time.
 func (s ServiceChange) hasPortableData() bool {
-	isElsewhere := func(p location) bool { return !p.inSharedStorage && !p.volume.ReadOnly }
-	onlyShared := len(s.Want.App.Volumes) == 0 && !slices.ContainsFunc(mountsOf(s.Want.App), isElsewhere)
+	isWritableElsewhere := func(p location) bool { return !p.inSharedStorage && !p.volume.ReadOnly }
+	// App.Volumes has only the Incus volumes, not the folders in shared storage.
+	onlyShared := len(s.Want.App.Volumes) == 0 && !slices.ContainsFunc(mountsOf(s.Want.App), isWritableElsewhere)
 	return onlyShared && len(s.existing.SharedFolders) > 0 && s.canShareMounts
 }
 

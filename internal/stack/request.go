@@ -41,7 +41,7 @@ func (f facts) requests() requests {
 	d := deploy.Stack{Network: f.builder.Network, FormerLayout: f.deployed.services.Layout(), Pools: f.builder.pools(f.deployed.services)}
 	if f.builder.cluster != nil {
 		d.OnCluster = true
-		d.IsFormerPartial = f.change.abandonsNode() || len(f.builder.lostNodes) > 0 // d.Former lacks the services on those nodes
+		d.IsFormerPartial = f.change.abandonsNode() || len(f.builder.lostNodes) > 0 // FormerLayout lacks the services on those nodes
 		d.FencedNodes = f.fencedNodes()
 	}
 
@@ -57,11 +57,13 @@ func (f facts) requests() requests {
 		maps.Copy(copied, request.copiedDigests)
 		warnings.Add(request.warnings...)
 	}
-	warnings.Add(f.closeRoutes(d.Services)...)
+	warnings.Add(f.closeRoutes(d.Services)...) // also marks the requests of services that proxies must not route to during the update
+	// Insert each removed service before the services that depended on it, because a rollback starts the old instances in the order of d.Services.
 	for _, s := range slices.Backward(f.change.removedServices(f.deployed.services)) {
-		d.Services = slices.Insert(d.Services, firstDependent(d.Services, s.Observed.Name), f.removalOf(s)) // a rollback starts them in this order
+		d.Services = slices.Insert(d.Services, firstDependent(d.Services, s.Observed.Name), f.removalOf(s))
 	}
 
+	// Plan the storage. A remount is a path in a container that gets different storage, and an import fills a new volume with existing data.
 	remounts, pathWarnings := f.findRemounts(d.Services)
 	warnings.Add(pathWarnings...)
 	remounts = f.withStorageChanges(remounts, d.Services)
@@ -71,7 +73,8 @@ func (f facts) requests() requests {
 	d.Imports = storage.imports
 	d.Tags = f.volumeTags(copied, storage.imports)
 
-	if importsInDowntime(d.Imports) { // a rehearsal needs the data, but such a volume is empty until the services stop
+	// A rehearsal tries the update on a copy of the data first. That is impossible if a volume stays empty until the services stop.
+	if importsInDowntime(d.Imports) {
 		for n := range d.Services {
 			d.Services[n].Rollout.Rehearse = false
 		}
@@ -107,8 +110,10 @@ func (f facts) volumeTags(copied map[string]map[string]string, imports []deploy.
 		tag(name, app.KeyCopied, string(text))
 	}
 
+	// KeyImporting marks a volume whose import has not been followed by a successful update yet. Remove it from the volumes of this apply's imports, and
+	// from all volumes in use, because a killed apply may have left it behind.
 	for name := range f.deployed.volumes {
-		if f.deployed.isMounted(name) || f.builder.Project.Mounts(name) { // a killed apply may have left this tag behind
+		if f.deployed.isMounted(name) || f.builder.Project.Mounts(name) {
 			tag(name, app.KeyImporting, "")
 		}
 	}
@@ -131,9 +136,9 @@ func (f facts) requestOf(order int, s ServiceChange) serviceRequest {
 	want.DesiredState, _ = f.builder.desiredState(*s.compose, image)
 	s.applyUpdateConfig(&want)
 	record := f.builder.newRecord(*s.compose, order, image, want.DesiredState)
-	record.Arguments = f.builder.Serialized
+	record.Arguments = f.builder.Serialized // the arguments of the whole stack, for `terraform import`
 
-	want.Arguments = record.encode()
+	want.Arguments = record.encode()                      // the engine stores this text on the instances
 	want.Listing = f.builder.listingOf(*s.compose, image) // the service's entry in the emulated Docker socket
 	want.RestorePoint = s.Want.RestorePoint
 	want.Ended = now.Ended
@@ -141,9 +146,13 @@ func (f facts) requestOf(order int, s ServiceChange) serviceRequest {
 	want.Expected = f.expectedOf(s)
 	want.LastRan = f.deployed.lastBuildsOnData(s, want)
 	want.Start = plan.Startup{
-		Listens: s.compose.Listens(image), Loose: s.compose.Loose, Retry: s.compose.Retry, Tries: want.Start.Tries,
+		Listens:  s.compose.Listens(image), // the service is certain to open its image's port
+		Loose:    s.compose.Loose,          // the services not to wait for
+		Retry:    s.compose.Retry,          // start the program again if it fails
+		Tries:    want.Start.Tries,
 		Patience: f.startupTimeout(s, now, want.App),
-		Empty:    f.builder.Overrides[s.Name].StartEmpty, Accepts: f.builder.Overrides[s.Name].Version,
+		Empty:    f.builder.Overrides[s.Name].StartEmpty, // the paths that may start without their data
+		Accepts:  f.builder.Overrides[s.Name].Version,    // the database version that the user has accepted
 	}
 	want.App.Variables = f.builder.Secrets
 
@@ -198,6 +207,7 @@ func (f facts) startupTimeout(s ServiceChange, now *Service, a renderer.App) tim
 	}
 
 	hasCommand := a.Health != nil && a.Health.Exec != nil
+	// Listens is a port that must be open as well, which the Compose healthcheck doesn't ask for.
 	if f.builder.Overrides[s.Name].Health != nil || !hasCommand || a.Health.Exec.Listens != 0 {
 		return 0
 	}
@@ -289,7 +299,7 @@ func (b appBuilder) withSecretsForOld(a renderer.App) renderer.App {
 		return a
 	}
 	rotated := a.SecretsVersion != "" && a.SecretsVersion != fmt.Sprint(b.SecretsVersion)
-	if !rotated && !renderer.HasPlaceholder(a.Reveal(command)[0]) {
+	if !rotated && !renderer.HasPlaceholder(a.Reveal(command)[0]) { // Reveal fills in the secrets, so a remaining placeholder is a removed secret
 		return a
 	}
 

@@ -27,8 +27,8 @@ type location struct {
 // inStackVolume reports whether the location is in a volume that the stack manages.
 func (l location) inStackVolume() bool { return l.volume.Common != nil }
 
-// isAnonymous reports whether the location is in a volume that the Compose files do not name. Such a volume has no Docker name, and replaces
-// neither a server folder, nor a local folder (which would give it a Mode), nor a file.
+// isAnonymous reports whether the location is in a volume that the Compose files do not name, such as a VOLUME of the image. That rules out a volume
+// with a Docker name (Named), and one that stands in for a bind mount: of a server folder (Folder), of a local folder (Mode), or of a file.
 func (l location) isAnonymous() bool {
 	return l.inStackVolume() && l.volume.Common.Named == "" && l.volume.Common.Folder == "" && l.volume.Mode == "" && !l.volume.IsFile()
 }
@@ -102,8 +102,8 @@ type mountEdit struct {
 	oldInstances   inventory.App
 	// The VOLUME paths that the old and the new image declare.
 	oldImageVolumes, newImageVolumes []string
-	startEmpty                       []string
-	changesMajorVersion              bool // the database gets a new major version, which may need an empty folder
+	startEmpty                       []string // the paths at which the user allows the service to start without its data
+	changesMajorVersion              bool     // the database gets a new major version, which may need an empty folder
 }
 
 // remounts returns the remounts that could cut the service off from its data. Paths listed in start_empty are skipped.
@@ -120,7 +120,8 @@ func (e mountEdit) remounts() (all []remount) {
 		m, changes := e.remountAt(at)
 		leavesFolder := m.from.isServerFolder() && !m.to.isServerFolder()
 		switch {
-		case !changes, e.changesMajorVersion && !leavesFolder: // a new major version may start on new storage, unless the old data is in a server folder
+		// A database with a new major version is expected to start on new storage. It is still checked if it moves from a server folder to other storage.
+		case !changes, e.changesMajorVersion && !leavesFolder:
 		case m.isDroppedVolume:
 			dropped = append(dropped, m)
 		default:
@@ -167,7 +168,8 @@ func (e mountEdit) formerVolume(at string) (location, bool) {
 			continue
 		}
 
-		// A user who names the new volume, or mounts the old one elsewhere, is aware of the change.
+		// A user who names the new volume, or moves the old one to another path, is aware of the change. An old volume that just stays at its path
+		// shows no such awareness.
 		to, _ := locationOf(e.newApp, at)
 		_, staysThere := locationOf(e.newApp, former)
 		return from, to.isAnonymous() && (staysThere || !e.stillMounts(from))

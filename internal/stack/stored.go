@@ -9,7 +9,8 @@ import (
 )
 
 // This file defines the JSON form in which a service's configuration is saved on its instances. The types mirror plan.DesiredState and the types in
-// it, and stored_convert.go converts between the two. The JSON names in this file are part of app.Format, the versioned format of stored data.
+// it, where the fields are documented, and stored_convert.go converts between the two. The JSON names in this file are part of app.Format, the
+// versioned format of stored data, so they must not change.
 
 // storedConfig is the configuration of a service as saved in its record, the description of the service that is stored on its instances. It contains
 // neither secrets nor the contents of files.
@@ -23,7 +24,7 @@ type storedConfig struct {
 	OnFailure    string          `json:"OnFailure"`
 	Node         string          `json:"Node,omitzero"`
 	Nodes        []string        `json:"Nodes,omitzero"`
-	SharesSafely bool            `json:"SharesSafely,omitzero"`
+	SharesSafely bool            `json:"SharesSafely,omitzero"` // the user allows several instances to write to the same folders
 	OfflineNodes string          `json:"OfflineNodes"`
 	FollowTag    bool            `json:"FollowTag,omitzero"`
 }
@@ -53,7 +54,7 @@ type storedApp struct {
 	SecretsVersion    string                       `json:"SecretsVersion,omitzero"`
 	IgnoresImageCheck bool                         `json:"IgnoresImageCheck,omitzero"`
 	HealthTimeoutSet  bool                         `json:"HealthTimeoutSet,omitzero"`
-	HealthGuessed     bool                         `json:"HealthGuessed,omitzero"`
+	HealthGuessed     bool                         `json:"HealthGuessed,omitzero"` // the port that Health checks is a guess
 	Backup            storedBackup                 `json:"Backup,omitzero"`
 }
 
@@ -122,7 +123,7 @@ type storedFile struct {
 	UID     int    `json:"UID,omitzero"`
 	GID     int    `json:"GID,omitzero"`
 	Secret  bool   `json:"Secret,omitzero"`
-	ForUser bool   `json:"ForUser,omitzero"`
+	ForUser bool   `json:"ForUser,omitzero"` // owned by the container's user, unless UID is set
 }
 
 type storedVolume struct {
@@ -130,7 +131,7 @@ type storedVolume struct {
 	Path      string             `json:"Path"`
 	Shared    bool               `json:"Shared,omitzero"`
 	ShareSafe string             `json:"ShareSafe,omitzero"`
-	Existing  string             `json:"Existing,omitzero"`
+	Existing  string             `json:"Existing,omitzero"` // the name of a volume that the provider doesn't manage
 	Mode      string             `json:"Mode,omitzero"`
 	ReadOnly  bool               `json:"ReadOnly,omitzero"`
 	Subpath   string             `json:"Subpath,omitzero"`
@@ -146,7 +147,7 @@ type storedStackVolume struct {
 	Named string `json:"Named,omitzero"` // the volume's name in Docker
 	File  bool   `json:"File,omitzero"`  // a single file is mounted
 
-	Folder string `json:"Folder,omitzero"` // the adopted server folder
+	Folder string `json:"Folder,omitzero"` // the server folder whose data the volume has taken over
 }
 
 type storedContainer struct {

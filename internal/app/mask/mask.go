@@ -101,12 +101,13 @@ var (
 // value. If private is set, as for the entries of an env file, it registers every long value regardless of the name. File paths and values such as
 // "true" are not registered.
 func (m *Mask) Variable(name, value string, private bool) {
-	// The suffix makes the name suggest a secret, so the password need not be passed as private.
+	// Register each URL's password as a variable of its own. The suffix makes its name match secretName, whatever private is.
 	for _, match := range passwordInURL.FindAllStringSubmatch(value, -1) {
 		m.Variable(name+"_PASSWORD", match[1], false)
 	}
 
 	looksSecret := (len(value) >= minSecretLength && secretName.MatchString(name)) || (len(value) >= minPartLength && private)
+	// A secret can look like a path. So if the name suggests a secret, it must also suggest a path, as PASSWORD_FILE does.
 	isPath := pathValue.MatchString(value) && (pathName.MatchString(name) || !secretName.MatchString(name))
 	if !looksSecret || isPath || harmlessValue.MatchString(value) {
 		return

@@ -30,7 +30,7 @@ type Resource struct {
 	Summary       string    `json:"summary"`
 	Downtime      string    `json:"downtime"` // such as "about 14s"; empty if there is none, or no estimate
 	IsDestructive bool      `json:"deletes"`  // the change deletes the resource, a part of it, or data
-	HoldReasons   []string  `json:"held"`     // reasons why new builds of its image tags are not installed
+	HoldReasons   []string  `json:"held"`     // why it is not updated although its image tags point to new builds
 	Notes         []string  `json:"notes"`    // information that needs no action
 	Warnings      []Message `json:"warnings"`
 	// Differences lists the ways in which a stack behaves differently than it would in Docker.
@@ -67,7 +67,7 @@ type Message struct {
 func Condense(saved terraform.ShowOutput, diagnostics []terraform.Diagnostic) Plan {
 	p := Plan{Resources: []Resource{}, Outputs: []string{}, Messages: []Message{}}
 	for _, c := range saved.Changes {
-		if c.Mode == "managed" {
+		if c.Mode == "managed" { // not a data source
 			p.Resources = append(p.Resources, describe(c))
 		}
 	}

@@ -52,9 +52,9 @@ func (all Backups) Open(ctx context.Context, id string) (Backup, error) {
 	for _, s := range all.snapshots {
 		// Several servers may share a repository. Origin identifies the server and the project that made a backup.
 		isLatest := id == "latest" && s.Complete && s.Origin == all.agent.Settings.Origin()
-		if isLatest || strings.HasPrefix(id, s.ID) {
+		if isLatest || strings.HasPrefix(id, s.ID) { // s.ID is a short ID, and the user may have written the full one
 			manifest, err := all.agents.Manifest(ctx, s)
-			s.Time = manifest.Time // the time of the data, which all other messages show too
+			s.Time = manifest.Time // when the data was captured, rather than when restic ran; other messages show this time too
 			return Backup{s, manifest, all}, err
 		}
 		others = append(others, fmt.Sprintf("%s (%s)", s.ID, backup.When(s.Time)))
@@ -132,7 +132,7 @@ func (all Backups) ListPath(ctx context.Context, i *inventory.Instance, name str
 }
 
 // repoPathOf translates a path in an instance to its path in the repository. That path is the same in every backup, but the newest backups may have left
-// out the volume, so locate tries them in turn.
+// out the volume, so it tries the backups in turn.
 func (all Backups) repoPathOf(ctx context.Context, i *inventory.Instance, name string) (string, error) {
 	for _, s := range all.snapshots {
 		b, err := all.Open(ctx, s.ID)

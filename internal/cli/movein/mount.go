@@ -15,11 +15,11 @@ import (
 // mountInfo is a mount of a volume, folder or file, with the results of inspecting its source.
 type mountInfo struct {
 	compose.Mount
-	stack, service string // for a container that is not migrated, stack describes the container and service is empty
-	serverPath     string // the source on the server, with symbolic links resolved; empty if unknown
-	content        content
-	role           role
-	isCopyable     bool // the source is relative, and the provider can copy it as configuration files
+	stack, service string  // for a container that is not migrated, stack describes the container and service is empty
+	serverPath     string  // the source on the server, with symbolic links resolved; empty if unknown
+	content        content // what exists at serverPath, such as an empty folder
+	role           role    // the guessed purpose of the folder
+	isCopyable     bool    // the source is relative, and the provider can copy it as configuration files
 }
 
 func (mnt mountInfo) isBind() bool { return mnt.Kind == compose.BindMount }
@@ -62,8 +62,9 @@ func (p *project) inspectMounts(ctx context.Context, m machine) (all []mountInfo
 // It skips the containers whose software only manages Docker, since they are no longer needed afterwards.
 func mountsOfOtherContainers(projects []*project, m machine) (all []mountInfo) {
 	for _, c := range m.containers {
-		isItsProject := func(p *project) bool { return p.input.Name == c.label("project") && len(p.Services) > 0 }
-		if slices.ContainsFunc(projects, isItsProject) || compose.IncompatibilityOf(c.Config.Image).IsNeedless {
+		// A project with services is migrated, and inspectMounts covers its containers.
+		migratesContainer := func(p *project) bool { return p.input.Name == c.label("project") && len(p.Services) > 0 }
+		if slices.ContainsFunc(projects, migratesContainer) || compose.IncompatibilityOf(c.Config.Image).IsNeedless {
 			continue
 		}
 
@@ -126,7 +127,7 @@ func (p *project) inspectVolume(ctx context.Context, mnt mountInfo, s compose.In
 func (p *project) inspectBindMount(mnt mountInfo, s compose.InspectedService, m machine) mountInfo {
 	source := absolute(p.folder(), mnt.Source)
 	rest, isInHome := strings.CutPrefix(mnt.Source, "~")
-	if isInHome {
+	if isInHome { // prefer the path that Docker has resolved for the container to the current user's home
 		source = cmp.Or(p.containerOf(s.Name).sourceOf(mnt.Target), filepath.Join(m.user.HomeDir, rest))
 	}
 

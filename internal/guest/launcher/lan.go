@@ -46,12 +46,12 @@ func joinLAN(s launcher.Settings) error {
 		return errors.New("the bridge of the stack has given no address. Check that the server's firewall allows DHCP from it")
 	}
 
-	multicast := netip.MustParsePrefix("224.0.0.0/3") // also covers the broadcast address
+	multicast := netip.MustParsePrefix("224.0.0.0/3") // goes to the LAN; also covers the broadcast address
 	errs := []error{stack.routeBySource(stackTable), lan.addRoute(unix.RT_TABLE_MAIN, multicast, netip.Addr{})}
 	for _, private := range []string{"10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"} {
 		errs = append(errs, stack.addRoute(unix.RT_TABLE_MAIN, netip.MustParsePrefix(private), bridgeGateway))
 	}
-	for _, text := range s.ServerAddrs { // the server's own addresses, which a macvlan interface can't reach because the server is its parent
+	for _, text := range s.ServerAddrs { // reach the server through the bridge, because a macvlan interface can't reach its own host
 		serverAddress, _ := netip.ParseAddr(text)
 		errs = append(errs, stack.addRoute(unix.RT_TABLE_MAIN, netip.PrefixFrom(serverAddress, serverAddress.BitLen()), bridgeGateway))
 	}
@@ -75,7 +75,7 @@ func acquireLANAddress(config launcher.LAN) (router netip.Addr, err error) {
 			if time.Now().After(end) {
 				return router, errors.New("no DHCP server on the home network has answered. Check its parent, or set a fixed address in host_network")
 			}
-			time.Sleep(time.Second) // a long interval, because the default route arrives after the address
+			time.Sleep(time.Second) // poll slowly, so that the default route, which arrives just after the address, is there when the loop ends
 		}
 		return defaultGateway(launcher.LANDevice), nil
 	}
@@ -99,7 +99,7 @@ func defaultGateway(name string) netip.Addr {
 		columns := strings.Fields(line)
 		if len(columns) > 2 && columns[0] == name && columns[1] == "00000000" { // the columns are interface, destination and gateway
 			number, _ := strconv.ParseUint(columns[2], 16, 32)
-			return netip.AddrFrom4([4]byte(nativeUint32(int(number))))
+			return netip.AddrFrom4([4]byte(nativeUint32(int(number)))) // the file shows the address's bytes as a number in the machine's byte order
 		}
 	}
 	return netip.Addr{}

@@ -17,7 +17,7 @@ import (
 )
 
 // This file is the part of the network helper that implements Compose's `network_mode: service:NAME`. The service NAME owns a network namespace, and other
-// services join it; package launcher calls the owner the "lender".
+// services join it. Package launcher calls the owner the "lender", as in LenderSocket, an abstract socket that exists only in the owner's namespace.
 //
 // Each joining service keeps a connection to the owner's network helper. Through that connection it learns when it may start, receives the owner's hostname
 // and name resolution files, and notices when the owner stops.
@@ -112,6 +112,8 @@ func followOwner(s launcher.Settings, ready func()) error {
 	if owner == nil {
 		fmt.Fprintf(os.Stderr, "launcher: waiting until %s is ready\n", s.Network.JoinedInstance)
 	}
+	// Wait until the owner answers on LenderSocket. If it answers only through the proxy, it has restarted into a new namespace, and this container is
+	// still in the old one. The proxy is tried first, so that an owner which becomes ready between the two attempts doesn't look like that case.
 	for owner == nil {
 		time.Sleep(shortDelay)
 		viaProxy := dialOwner(returnSocket)
@@ -120,7 +122,7 @@ func followOwner(s launcher.Settings, ready func()) error {
 			continue
 		}
 		_ = viaProxy.Close()
-		if owner == nil { // the owner is running, but was restarted into a new namespace
+		if owner == nil { // restart this container, to join the new namespace
 			return unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART)
 		}
 	}
@@ -142,7 +144,8 @@ func followOwner(s launcher.Settings, ready func()) error {
 	for dialOwner(returnSocket) == nil {
 		time.Sleep(time.Second)
 	}
-	if s.RestartOnFailure { // after the stop signal, process 1 would exit without a restart
+	// Normally the program gets its stop signal, and Incus restarts the container when it exits. With RestartOnFailure, Incus would not restart it.
+	if s.RestartOnFailure {
 		s.StopSignal = "" // reboot at once instead
 	}
 	return stopAndReboot(s.StopSignal, time.Duration(s.StopSeconds)*time.Second)

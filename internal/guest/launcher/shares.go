@@ -20,7 +20,8 @@ import (
 // This file handles network storage: NFS and SMB shares, which the server mounts into the container, and volumes in a stack's shared storage, which are
 // folders that all nodes can reach.
 
-// shareTimeout is how long a candidate (a new instance that is still in its health gate) or a toolbox waits for a share. Other instances wait indefinitely.
+// shareTimeout is how long a candidate (a new instance that is still in its health gate) or a toolbox (a temporary container in which the provider works on
+// files) waits for a share. Other instances wait indefinitely.
 const shareTimeout = 45 * time.Second
 
 // awaitShares blocks until the server has mounted each share. Until then, a share's path holds a placeholder tmpfs.
@@ -28,6 +29,7 @@ func awaitShares(shares []launcher.Share) error {
 	defer os.RemoveAll(launcher.WaitingFile)
 	began := time.Now()
 	for _, share := range shares {
+		// The file only tells the provider what the launcher is waiting for, so an error doesn't matter.
 		_ = os.WriteFile(launcher.WaitingFile, []byte(launcher.WaitsForShare+share.String()), 0o644)
 		const isFolder = true
 		_ = createMountPoint(share.Path, isFolder) // the path may be missing, because a folder mounted from the server can hide the tmpfs
@@ -62,8 +64,8 @@ func awaitToolboxShare(folder string) error {
 	return nil
 }
 
-// createMark creates the empty folder that identifies the data in a shared volume; see launcher.MarkPrefix. The folder gets the volume's owner and mode, so
-// that a service can still run chown -R or chmod -R on the volume.
+// createMark creates a mark at the given path. A mark is an empty folder in a shared volume, by whose name the provider later recognizes that it is looking
+// at the same data. It gets the volume's owner and mode, so that a service can still run chown -R or chmod -R on the volume.
 func createMark(mark string) error {
 	var parent unix.Stat_t
 	if err := unix.Stat(filepath.Dir(mark), &parent); err != nil {
@@ -129,5 +131,6 @@ func seedVolume(folder string) error {
 	}
 	defer func() { _ = unix.Close(root) }()
 
+	// The clone is not attached to any path, so it can only be reached through its file descriptor.
 	return transfer.Seed(fmt.Sprintf("/proc/self/fd/%d%s", root, folder), folder)
 }

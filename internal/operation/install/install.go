@@ -48,7 +48,7 @@ func (b Backup) Read(ctx context.Context) (states map[string]string, warnings ap
 		return nil, nil, err
 	}
 
-	trusted, err := trustedFingerprints(ctx, b.Engine)
+	trusted, err := trustedFingerprints(ctx, b.Engine) // the client certificates that the server accepts; err is returned at the end
 	states = map[string]string{}
 	for _, p := range placements {
 		states[p.settings.Instance] = p.state(trusted)
@@ -72,7 +72,7 @@ func (b Backup) Apply(ctx context.Context, isNew bool) (instances []string, warn
 		return nil, nil, err
 	}
 	defer release()
-	b.Engine = locked.engine
+	b.Engine = locked.engine // this engine holds the lock
 
 	placements, err := b.validatedPlacements(ctx, isNew)
 	if err != nil {
@@ -87,6 +87,7 @@ func (b Backup) Apply(ctx context.Context, isNew bool) (instances []string, warn
 		return want, locked.failure("start its agent "+p.settings.Instance, err)
 	}
 	addAdvice := func(_ placement, f *rollout.Failure) {
+		// The agent has failed to start. Show this advice instead of the results of its health checks.
 		f.Checks, f.Advice = "", "Check repository and secrets_wo, and apply again."
 	}
 	return locked.replace(ctx, placements, prepare, addAdvice)
@@ -142,7 +143,7 @@ func (b Backup) stopAndCleanUp(ctx context.Context, a backup.Agent) error {
 		return err
 	}
 
-	isMountedPartial := func(name string) bool { return volume.IsPartial(name) && a.Devices[name] != nil }
+	isMountedPartial := func(name string) bool { return volume.IsPartial(name) && a.Devices[name] != nil } // its device is named after the volume
 	return errors.Join(a.Tidy(ctx), a.Points.Volumes.DiscardNamed(ctx, isMountedPartial))
 }
 

@@ -39,6 +39,7 @@ func (m Monitor) Instance() string { return "monitor-" + m.Name }
 // placement returns where the monitor runs. An existing monitor stays on its node, and a new monitor goes to the first online node. It returns
 // inventory.ErrOffline if the monitor's node is not online.
 func (m Monitor) placement(ctx context.Context) (placement, error) {
+	// The types backup.Settings and backup.Agent serve for all kinds of agents.
 	p := placement{settings: backup.Settings{Name: m.Name, Instance: m.Instance()}}
 	project, err := inventory.ReadProject(ctx, m.Engine.Incus, inventory.NoStates)
 	if err != nil {
@@ -104,7 +105,7 @@ func (m Monitor) Read(ctx context.Context) (state string, warnings app.Warnings,
 			warnings = append(warnings, app.Warning{Title: "Monitor can't report", Text: text + ". Check the URL, and the network of the monitor."})
 		}
 	}
-	trusted, err := trustedFingerprints(ctx, m.Engine)
+	trusted, err := trustedFingerprints(ctx, m.Engine) // the client certificates that the server accepts
 	return p.state(trusted), warnings, err
 }
 
@@ -115,7 +116,7 @@ func (m Monitor) Apply(ctx context.Context) (warnings app.Warnings, err error) {
 		return nil, err
 	}
 	defer release()
-	m.Engine = locked.engine
+	m.Engine = locked.engine // this engine holds the lock
 
 	p, err := m.validatedPlacement(ctx)
 	if err != nil {
@@ -158,7 +159,8 @@ func (m Monitor) awaitGreetings(ctx context.Context) (failures []string, err err
 		return nil, err
 	}
 	alerts := monitor.AlertStateOf(raw.Config)
-	// Each URL has an outbox. Keep those whose greeting has not been accepted.
+	// The monitor stores the delivery state of each URL, called its outbox, in its own config. Report only the errors of URLs that have not accepted a
+	// greeting.
 	maps.DeleteFunc(alerts.Outboxes, func(_ string, box *monitor.Outbox) bool { return box == nil || box.IsGreeted })
 	return alerts.DeliveryErrors(), nil
 }

@@ -79,8 +79,9 @@ const soleOriginPeriod = 30 * 24 * time.Hour
 // latest returns the newest backup. It returns an error that lists the choices if the user may want another one: because the newest backup has lost most
 // of its data or is unverified, or because there are several origins.
 //
-// The order of the backups can't show which origin is the real server. A test server that was left running also outlives the real one, and the retention
-// policy deletes the older backups that would show that both ran at the same time. So latest never chooses between other servers.
+// With several origins, the newest backup need not come from the production server: a test server that was left running goes on making backups after
+// the production server has died. The older backups that would show that both ran side by side may have expired. So latest chooses among several origins
+// only if this server has been the only one to make backups for soleOriginPeriod.
 func (c catalog) latest(localOrigin string) (backup.Snapshot, error) {
 	newest := c[0]
 	origins := c.byOrigin() // backups without tags may come from any server, so they count as a separate origin
@@ -92,7 +93,7 @@ func (c catalog) latest(localOrigin string) (backup.Snapshot, error) {
 			newest.Owner, beforeLoss.ID, backup.When(beforeLoss.Time), describeSize(beforeLoss))
 	case newest.Unverified:
 		reason = fmt.Sprintf("the newest backup of %q has lost the tag that shows that it is complete. ", newest.Owner)
-	// There is one origin, or this server has been the only one to make backups for a long time. origins[1][0] is the newest backup of any other origin.
+	// The choice is clear. origins[1][0] is the newest backup of any other origin.
 	case len(origins) == 1, newest.Origin == localOrigin && newest.Time.Sub(origins[1][0].Time) >= soleOriginPeriod:
 		return newest, nil
 	}

@@ -38,7 +38,7 @@ func (j *Job) fillVolumes(ctx context.Context, opened *openedBackup, volumes map
 
 	err := j.fillThroughAgent(ctx, j.owner(), opened, volumes, func(err error) error { return j.checkDamage(opened, j.collectDamage(err)) })
 	switch {
-	case err == nil, errors.Is(err, inventory.ErrRefused):
+	case err == nil, errors.Is(err, inventory.ErrRefused): // a refusal comes from a check before the download, so there is nothing to resume
 		return err
 	case j.isServing() && poolIsFull.MatchString(err.Error()): // free the space, because the running instances need it
 		return errors.Join(err, j.Engine.Volumes(nil).DeletePartials(context.WithoutCancel(ctx), partialDownloadOwner(j.owner())))
@@ -59,7 +59,7 @@ func (j *Job) fillThroughAgent(ctx context.Context, name string, opened *openedB
 		return checkResult(nil)
 	}
 
-	// The space check is only an estimate, so it must not block a recovery on an empty server.
+	// Check the space only if a full pool could harm running instances. The check is an estimate, so it must not block a recovery on an empty server.
 	if j.isServing() || j.From != "" { // the group runs, or is a copy (backup.from) of another group
 		if err := j.checkSpace(ctx, opened, volumes); err != nil {
 			return err
@@ -78,6 +78,7 @@ func (j *Job) fillThroughAgent(ctx context.Context, name string, opened *openedB
 			return err
 		}
 		j.Engine.Instances().Log(ctx, "restore "+opened.String(), app.StepLogFields())
+		// The agent's command "fill" restores the named folders of the backup into target.
 		omitted, err := agent.Run(ctx, append([]string{"fill", opened.snapshot.ID, opened.snapshot.Owner, target}, slices.Sorted(maps.Keys(volumes))...)...)
 		j.warnOmittedMetadata(opened, omitted)
 		return checkResult(err)

@@ -15,6 +15,8 @@ import (
 )
 
 // This file matches the volumes of a backup with the volumes in the configuration, and chooses the name, pool and node of each restored volume.
+//
+// A "cluster" here is an App whose instances (members) replicate their data, such as PostgreSQL. Only fleet.Cluster means an Incus cluster.
 
 // desiredVolume is a volume that the configuration declares and the provider manages.
 type desiredVolume struct {
@@ -74,7 +76,7 @@ func hasMatch(all []desiredVolume, v backup.Volume) bool {
 // planVolumes describes the Incus volume to create for each volume of a backup, keyed by the volume's folder in the backup. The new volume goes into the
 // pool of the existing volume if there is one, and otherwise where the rollout will look for it.
 func (j *Job) planVolumes(ctx context.Context, opened *openedBackup) (map[string]volume.Partial, error) {
-	host, err := j.Engine.ToolboxHostFor(ctx, j.Wants)
+	host, err := j.Engine.ToolboxHostFor(ctx, j.Wants) // only needed for the pool of the root disk, which is the default pool for volumes
 	if err != nil {
 		return nil, err
 	}
@@ -95,8 +97,8 @@ func (j *Job) planVolumes(ctx context.Context, opened *openedBackup) (map[string
 			if desired.Size != "" {
 				p.Config["size"] = desired.Size
 			}
-			// Use the configured name, because the backup may come from another resource type, which names its volumes differently. The volumes of a
-			// stack, and those of a cluster member (whose names end in a generation), keep the name that they have in the manifest.
+			// Use the configured name, because the backup may come from another resource type, which names its volumes differently. Two kinds keep the
+			// name that they have in the backup: a stack's volumes (Common), and a cluster member's, whose names end in a generation number.
 			if desired.Common == nil && app.VolumeGeneration(v.Name) < 0 {
 				p.FinalName = desired.name
 			}
@@ -117,7 +119,8 @@ func (j *Job) chooseNode(ctx context.Context) (string, error) {
 		return "", err
 	}
 
-	// Collect the choices in order of preference. The first one that is not empty wins.
+	// Collect the choices in order of preference: the nodes that the group uses now, the configured nodes, online nodes that are not being drained, and
+	// then any online node. The first one that is not empty wins.
 	want := j.Wants[0]
 	choices := slices.Concat(j.live.Nodes(), []string{want.Node}, want.Nodes)
 	if replicas := want.ReplicaList(); j.clusterSource != nil && len(replicas) > 0 { // the backup of a cluster goes to its first replica
@@ -126,7 +129,7 @@ func (j *Job) chooseNode(ctx context.Context) (string, error) {
 
 	var eligible []string
 	for _, node := range nodes.Nodes {
-		if node.Online() && (want.Group == "" || slices.Contains(node.Groups, want.Group)) {
+		if node.Online() && (want.Group == "" || slices.Contains(node.Groups, want.Group)) { // want.Group is a group of Incus nodes
 			eligible = append(eligible, node.Name)
 		}
 	}

@@ -49,7 +49,7 @@ func (r *Resource) Open(ctx context.Context, stored workload.Stored) (workload.W
 		diags.Append(stored.State.Get(ctx, o.state)...)
 	}
 
-	r.hideSecrets(ctx, o.state, nil)
+	r.hideSecrets(ctx, o.state, nil) // masks secrets in diagnostics; Goal repeats this once the Compose files are loaded
 	return o, diags
 }
 
@@ -93,7 +93,8 @@ func (o *stackWorkload) Goal(ctx context.Context, written tfsdk.Config) (goal op
 	}
 
 	name := draft.Input.Name
-	// Whether the user has edited the stack only matters while a node is unavailable. If that blocks an unedited stack, its plan is empty and no apply runs.
+	// isEdited only matters if an unavailable node blocks the change: an unedited stack then gets an empty plan. An empty plan has no apply, so true is
+	// always right here.
 	const isEdited = true
 	change := o.computeChange(draft, o.state, o.memory, isEdited)
 	if !o.next.Digest.IsUnknown() && o.next.Digest.ValueString() != change.Project.Digest {
@@ -113,7 +114,7 @@ func (o *stackWorkload) Goal(ctx context.Context, written tfsdk.Config) (goal op
 
 	o.change = change
 	if o.next.Drill.IsUnknown() { // the plan could not decide whether to run a drill, which is a trial restore of the latest backup
-		postponeDrill := change.OutdatesBackup() || change.Repairs()
+		postponeDrill := change.OutdatesBackup() || change.Repairs() // the backup may no longer match the stack, or a service is down
 		o.next.PlanDrill(o.state.protection(), postponeDrill)
 	}
 	return o.next.goal(work, o.state), diags
@@ -140,7 +141,7 @@ func (o *stackWorkload) Record(ctx context.Context, report operation.Report) (sa
 	// The result has to be recorded even if the apply was cancelled.
 	ctx, stop := retry.Detached(ctx, retry.ReadBackTimeout)
 	defer stop()
-	observed := *o.next
+	observed := *o.next // the arguments that are in force now; o.observe adds what is on the server
 	if !report.Committed && o.state != nil {
 		observed = *o.state
 	}
@@ -158,7 +159,7 @@ func (o *stackWorkload) Record(ctx context.Context, report operation.Report) (sa
 		return nil, diags
 	default: // a failed creation that has left instances behind
 		o.next.Services = observed.Services // the services that exist, instead of the planned ones
-		o.next.Digest = types.StringNull()
+		o.next.Digest = types.StringNull()  // the digest of the Compose files, which are not in force
 		o.next.resolveUnknowns(o.change, report.Work, nil, observed)
 	}
 	return o.next, append(diags, saveMemory(ctx, o.private, o.memory)...)

@@ -30,7 +30,7 @@ import (
 
 var variableName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
 
-// argumentReader converts the configuration m into the embedded stack.Arguments. The embedded argument.Reader collects the validation errors, which
+// argumentReader converts config into the embedded stack.Arguments. The embedded argument.Reader collects the validation errors, which
 // are added with Refuse.
 type argumentReader struct {
 	argument.Reader
@@ -66,6 +66,7 @@ func readArguments(ctx context.Context, m *model, project string) (stack.Argumen
 	}
 	_, d.DefaultChecks = d.Health(ctx, types.Object{}) // an unset `health` yields the default settings
 
+	// Both embedded types have a Backup: the Reader's parses the argument, and that of Arguments holds the result.
 	policy := d.Reader.Backup(ctx, m.Backup)
 	d.Arguments.Backup = policy.Backup
 	d.RestoresBackup = policy.RequestsRestore()
@@ -178,6 +179,7 @@ func (d *argumentReader) readOverride(ctx context.Context, name string, m overri
 			"use network_mode: host with host_network. For a MAC address, use mac_address. Give any other device another name.")
 	}
 
+	// The override has two parts: o is for planning, and the compose.Override is for reading the Compose files.
 	d.Overrides[name] = o
 	d.Input.Overrides[name] = compose.Override{
 		Skip: m.Skip.ValueBool(), Ignore: r.List("ignore", m.Ignore), ShareSafe: m.ShareSafe.ValueString(), OnUnhealthy: m.OnUnhealthy.ValueString(),
@@ -185,7 +187,7 @@ func (d *argumentReader) readOverride(ctx context.Context, name string, m overri
 		HasGPU: slices.ContainsFunc(slices.Collect(maps.Values(o.Devices)), func(device map[string]string) bool { return device["type"] == "gpu" }),
 	}
 
-	if r.Known("health", "config") {
+	if r.Known("health", "config") { // validate these two like the arguments of an App, once their values are known
 		for _, p := range renderer.CheckApp(renderer.App{AppSpec: renderer.AppSpec{Health: o.Health, Config: o.Config}}) {
 			r.AddProblem(p)
 		}

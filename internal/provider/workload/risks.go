@@ -24,7 +24,7 @@ type risk struct {
 	title    string                                 // the title of the warning
 	argument string                                 // the path of the argument, separated by "/"; "*" matches each key of a map
 	isRisky  func(before, after tftypes.Value) bool // reports whether a change of the argument's value is risky
-	isExempt func(before, after tftypes.Value) bool // optional; suppresses the warning, given the objects that contain the argument
+	isExempt func(before, after tftypes.Value) bool // optional; true suppresses the warning; it gets the objects that contain the argument
 	effect   string                                 // the consequence, as a sentence of the warning
 	isSecret bool                                   // the warning must not show the value
 }
@@ -181,9 +181,11 @@ func keepsRepositories(before, after tftypes.Value) bool {
 		return false
 	}
 	now := append(elementsOf(newFields["also_to"]), newFields["to"])
-	return !slices.ContainsFunc(elementsOf(oldFields["also_to"]), func(name tftypes.Value) bool { return !slices.ContainsFunc(now, name.Equal) })
+	isDropped := func(name tftypes.Value) bool { return !slices.ContainsFunc(now, name.Equal) }
+	return !slices.ContainsFunc(elementsOf(oldFields["also_to"]), isDropped)
 }
 
+// losesElement reports whether the list before has an element that the list after lacks.
 func losesElement(before, after tftypes.Value) bool {
 	return slices.ContainsFunc(elementsOf(before), func(element tftypes.Value) bool { return !slices.ContainsFunc(elementsOf(after), element.Equal) })
 }
@@ -206,7 +208,7 @@ func becomes[T comparable](risky T) func(before, after tftypes.Value) bool {
 
 // ceasesToBe returns a test for a value that changes from safe to anything else.
 func ceasesToBe[T comparable](safe T) func(before, after tftypes.Value) bool {
-	return func(before, after tftypes.Value) bool { return becomes(safe)(after, before) }
+	return func(before, after tftypes.Value) bool { return becomes(safe)(after, before) } // becomes, with time reversed
 }
 
 // keepsFewer reports whether a new retention policy keeps fewer backups for any period. Without a policy all backups are kept, so adding a policy counts

@@ -22,7 +22,8 @@ const (
 	groupsMissingTitle = "Supplementary groups are missing"
 )
 
-// lowLevelHint is the advice in messages about a project that forbids raw.lxc.
+// lowLevelHint is the advice in messages about a project that forbids "low-level" settings. The provider needs one of them, raw.lxc, to make a container
+// behave as it would in Docker.
 const lowLevelHint = "set restricted.containers.lowlevel = allow on the project"
 
 // Problems returns errors and warnings about the ways in which a new container would not run as its spec and its image specify. image is nil if the
@@ -55,6 +56,7 @@ func Problems(target site.Site, spec renderer.Spec, image *app.ImageConfig) []in
 	if image != nil {
 		user = cmp.Or(user, image.User)
 	}
+	// Without raw.lxc, such a user gets no supplementary groups, and so may lose access to a device that is assigned to a group but not to a user.
 	isNonRootWithoutGroup := !strings.Contains(user, ":") && !slices.Contains([]string{"", "0", "root"}, user)
 	if why := lowLevelForbiddenText(target); isNonRootWithoutGroup {
 		devices := expandedDevices(target, spec)
@@ -125,7 +127,7 @@ func (s *Setup) Warnings() []inventory.Problem {
 		return nil
 	}
 
-	spec := s.specs[0]
+	spec := s.specs[0] // the first replica stands for all
 	all := Problems(s.Site, spec, s.Image.Config)
 	if why := s.whyNoLauncher(spec); why != "" {
 		all = append(all, inventory.Problem{WarningTitle: noLauncherTitle, Err: fmt.Errorf("%s. So the program gets a terminal as its input, and neither "+

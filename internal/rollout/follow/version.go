@@ -28,7 +28,8 @@ func (r *Record) IsOtherVersion(configured string) bool {
 	wasRejected := r.Rejected != nil && r.Rejected.hasVersion(configured)
 	isPending := slices.ContainsFunc(r.Pending, func(s PendingBuild) bool { return s.hasVersion(configured) })
 	isKnown := wasRejected || isPending || r.Latest.hasVersion(configured)
-	// A version that no known build has still means another build if its major version differs. nil stands for no App type's version policy.
+	// If no known build has the configured version, it refers to another build only if its major version differs from the running one. The nil selects
+	// the general rules for versions, rather than those of an App type.
 	return isKnown || !version.SameMajor(nil, configured, r.Running.Version)
 }
 
@@ -40,7 +41,7 @@ func (b Build) hasVersion(text string) bool {
 }
 
 // ShownVersions returns the versions that a plan displays for an update of the named image. from and to are the versions that the two builds declare. A
-// declared version that doesn't fit the image's tag is replaced by the configured version, because the instances won't get it either.
+// declared version that doesn't fit the image's tag is not applied to the instances, so the configured version is shown in its place.
 func ShownVersions(name, from, to, configured string) (shownFrom, shownTo string) {
 	ref, _ := version.ParseImage(name)
 	shown := func(declared string) string {
@@ -72,7 +73,7 @@ func VersionWarnings(ctx context.Context, e *rollout.Engine, apps []rollout.Plan
 
 		warning := inventory.Warning("Followed image has no version", "%q doesn't say which version it contains. A new major version is "+
 			"therefore not held back, although it may convert the data. To avoid that, follow a tag that names the major version", a.Want.App.Image)
-		if !a.Plan.ChangesDigest(a.Want.Expected) { // unless the image is updated now, stop showing the warning after the next apply
+		if !a.Plan.ChangesDigest(a.Want.Expected) { // the plan installs no new build, so stop showing the warning after the next apply
 			warning.Kind = app.ShownOnce
 		}
 		all = append(all, warning)
@@ -81,8 +82,8 @@ func VersionWarnings(ctx context.Context, e *rollout.Engine, apps []rollout.Plan
 }
 
 // implicitVersionProblems reports the version change that results when the user edits `image` to a name without a version, such as "latest". Normally
-// that is a warning. It is an error if follow_tag would hold back such an update: the plan can't keep the old build here, because planned values must
-// not depend on the registry.
+// that is a warning. It is an error if follow_tag would hold back such an update. Holding it back silently is no option here: only the registry shows
+// the new version, and the values in a Terraform plan must not depend on the registry.
 func implicitVersionProblems(ctx context.Context, e *rollout.Engine, a rollout.Planned, hasData bool) []inventory.Problem {
 	before, from := a.Want.Prior.Config, a.Plan.From // the configuration of the previous apply, and the running version
 	isEdited := before != nil && !a.Want.HasImage(before.App.Image) && a.Plan.Has(plan.Replace)
@@ -118,6 +119,7 @@ func mayConvertData(e *rollout.Engine, a rollout.Planned) bool {
 		return true
 	}
 
+	// An App that connects to another App by name may keep its data there, as in a database.
 	kind, err := e.Types.Get(a.Want.App.Type)
 	return err == nil && !a.Want.App.IsService() && preflight.ConnectsByName(kind, a.Want.App, a.Plan)
 }

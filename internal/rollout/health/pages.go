@@ -28,7 +28,7 @@ type PageSettings struct {
 	Files      sockets.Files // reads which ports are open in an instance
 	MinHealthy time.Duration // how long a page must keep working after it has failed
 	Limit      time.Duration // how long a page may keep failing
-	// Semaphore is a semaphore that allows one page probe at a time. The Apps of a rollout share it, because one App may forward a request to another.
+	// Semaphore allows one page probe at a time. The Apps of a rollout share it, because one App may forward a request to another.
 	Semaphore chan struct{}
 	// DownBackends returns those backends of the App, if it is a reverse proxy, that have been unavailable at any moment after since.
 	DownBackends func(ctx context.Context, since time.Time) []string
@@ -61,7 +61,7 @@ func (s *Monitored) baseline() page.Pages {
 
 // ProbePages checks the pages and the ports once.
 func (c *Checker) ProbePages(ctx context.Context, s *Monitored) error {
-	if !s.baseline().HaveRequirements() {
+	if !s.baseline().HaveRequirements() { // the old version had no page or port that the new one must match
 		return nil
 	}
 	if err := c.refreshIfNoAddress(ctx, s); err != nil {
@@ -86,20 +86,20 @@ func (c *Checker) gatherEvidence(ctx context.Context, s *Monitored) verdict.Evid
 	e := verdict.Evidence{Baseline: s.baseline(), Responses: s.PageResults.Answers, HasHealthCheck: c.HasRealCheck(s)}
 	e.Wait.LastChange = s.PageResults.lastChange
 
-	// A working page proves that its port is open, so the ports are read only if a page is closed, or a required port has no working page.
+	// A working page proves that its port is open, so the ports are read only if a page's port seems closed, or a required port has no working page.
 	hasClosedPage := slices.ContainsFunc(e.Responses, func(p page.Page) bool { return errors.Is(p.Failure, page.ErrClosed) })
 	if hasClosedPage || !e.Responses.Cover(e.Baseline.Required()) {
-		if open, err := sockets.Open(ctx, c.PageCheck.Files, s.Name); err == nil {
+		if open, err := sockets.Open(ctx, c.PageCheck.Files, s.Name); err == nil { // otherwise the open ports stay unknown
 			e.OpenPorts = &open
 		}
 	}
-	if e.NeedsDown() { // a backend that has only just come back may still be the cause of an error
+	if e.NeedsDown() { // the verdict depends on the backends; look back a little, because one that has only just returned may have caused the error
 		e.DownBackends = c.PageCheck.DownBackends(ctx, c.Reader.Clock.Now().Add(-retry.BackendGrace))
 	}
 	return e
 }
 
-// recordVerdict stores the findings of a verdict in s.Visits, and returns the first fault as a PageError.
+// recordVerdict stores the findings of a verdict in s.PageResults, and returns the first fault as a PageError.
 func (s *Monitored) recordVerdict(v verdict.Verdict) error {
 	s.PageResults.Doubts = v.Doubts
 	s.PageResults.Unjudged = append(s.PageResults.Unjudged, v.Unjudged...)
@@ -119,7 +119,7 @@ func (c *Checker) AwaitPages(ctx context.Context, s *Monitored) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	w := &pageWait{checker: c, target: s}
-	defer w.endPageProbe()
+	defer w.endPageProbe() // releases the Semaphore
 	w.gate.OnWait = c.progressLogger(ctx, s.Name, &w.gate)
 	// Back off, because every request adds a line to the instance's log and could crowd out the cause of the failure.
 	nextInterval := func(waited time.Duration) time.Duration {

@@ -39,7 +39,7 @@ func WatchOf(ctx context.Context, kind renderer.Renderer, a renderer.App, config
 		return launcher.Watch{}
 	}
 
-	fromImage := storedImageCheck(kind, a, i)
+	fromImage := storedImageCheck(kind, a, i) // the image's HEALTHCHECK, as recorded in config
 	defaults := defaultTiming
 	if len(fromImage.Command) > 0 || slices.ContainsFunc(recorded.probes, func(p launcher.Probe) bool { return p.Healthcheck }) {
 		defaults = dockerTiming
@@ -55,13 +55,13 @@ func WatchOf(ctx context.Context, kind renderer.Renderer, a renderer.App, config
 func formsCluster(kind renderer.Renderer, a renderer.App) bool {
 	_, isClustered := kind.(renderer.Clustered)
 	if classer, varies := kind.(renderer.Classer); varies && isClustered {
-		return classer.Class(a).AllowsRolling() // false for a single instance, which is not replaced by a rolling update
+		return classer.Class(a).AllowsRolling() // such a type has rolling updates as a cluster, but not as a single instance
 	}
 	return isClustered
 }
 
-// probe runs one health check for the gate, like Probe. If the check is a command and the instance's launcher supports it, the command runs through the
-// launcher, which takes turns between the gate's checks and the watcher's.
+// probe runs one health check for the health gate of an apply, like Probe. The watcher runs the same check, so a command could run twice at the same
+// time. To prevent that, it runs through the launcher (the provider's program in the instance), if the launcher can make the two take turns.
 func (c *Checker) probe(ctx context.Context, s *Monitored, a renderer.App) error {
 	settings, _ := launcher.Parse(s.Seen.Config[launcher.Key])
 	check := cmp.Or(a.Health, storedImageCheck(c.Type, a, s.Seen).asHealth())
@@ -70,6 +70,7 @@ func (c *Checker) probe(ctx context.Context, s *Monitored, a renderer.App) error
 		return Probe(ctx, c.Prober, c.Type, a, s.Seen, c.Timeout)
 	}
 
+	// The schedule has the watcher's delays between two checks. s.longestWait limits how long the gate waits for its turn.
 	schedule := WatchOf(ctx, c.Type, a, s.Seen.Config, c.Timing, c.Timeout).Schedule().CappedAt(s.longestWait)
 	schedule.Timeout = checkTimeout(c.Type, a, s.Seen, c.Timeout)
 	// Wrap the command in the launcher's subcommand, which gets the schedule as its first argument.

@@ -21,7 +21,7 @@ import (
 // hostFolders returns the configured devices that mount a folder of the host. It skips devices that the provider has added itself.
 func hostFolders(devices map[string]map[string]string) (all []map[string]string) {
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
-		device := app.DeviceAsWritten(devices[name])
+		device := app.DeviceAsWritten(devices[name]) // without the provider's adaptations
 		isAddedByProvider := device[app.KeyPartOf] != ""
 		if app.IsHostPath(device) && device["path"] != "" && !isAddedByProvider {
 			all = append(all, device)
@@ -45,7 +45,7 @@ func (c PlannedChange) hiddenFolders(ctx context.Context, old *inventory.Instanc
 
 		change := dataloss.Change{IsOfApp: true, From: dataloss.Folder, To: volumeKind(v.Want), WasReadOnly: app.IsTrue(device["readonly"])}
 		verdict, err := dataloss.Resolve(change, dataloss.Readers{
-			Old: func() (dataloss.Content, error) { // the folder can't be read through a stopped instance, so assume that it has files
+			Old: func() (dataloss.Content, error) { // the folder is read through the old instance; if that is stopped, assume that it has files
 				return dataloss.ContentIf(!old.Running() || c.mayHaveFiles(ctx, incus.FileTree{Instance: old.Name}, affectedPath)), nil
 			},
 			New: func() (dataloss.Content, error) {
@@ -71,6 +71,7 @@ func (c PlannedChange) hiddenFolders(ctx context.Context, old *inventory.Instanc
 // hiddenPath reports whether a volume mounted at volumePath hides files of the host folder that was mounted at folderPath, and returns the affected
 // path. Nothing is hidden if one of the new devices mounts a writable host folder there, on top of the volume.
 func hiddenPath(folderPath, volumePath string, devices map[string]map[string]string) (at string, isHidden bool) {
+	// The affected path is the deeper of the two. If neither contains the other, the final check fails.
 	at = folderPath
 	if app.PathIsWithin(volumePath, folderPath) {
 		at = volumePath
@@ -92,7 +93,7 @@ func (c PlannedChange) mayHaveFiles(ctx context.Context, tree incus.FileTree, fo
 // there. It skips services, because a stack checks its own folders.
 func (c PlannedChange) folderWarnings() (all []inventory.Problem) {
 	for _, planned := range c.Plan.Tasks {
-		t := c.refreshed(planned)
+		t := c.refreshed(planned) // with t.Current, the old instance, as it is on the server now
 		if t.Action != plan.Replace || t.Current == nil || c.Want.App.IsService() {
 			continue
 		}

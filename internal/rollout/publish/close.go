@@ -50,8 +50,8 @@ func allDevices(i *inventory.Instance) devices { return i.PortDevices() }
 func noDevices(*inventory.Instance) devices { return nil }
 
 // devicesToCloseBeforeStop selects the port devices that an instance must lose before it stops. It leaves out the relays of a running instance,
-// so that their connections can finish. The exception is an instance with an old launcher, which can make clients wait during the downtime only
-// at a port without a relay.
+// so that their connections can finish. The exception is an instance with an old launcher. During the downtime, a launcher makes new clients wait instead
+// of refusing them, and an old one can do that only once the port's relay is gone.
 func devicesToCloseBeforeStop(i *inventory.Instance) devices {
 	if i.Running() && container.MayKeepRelays(i.Config) {
 		return devices(i.PortDevices()).filter(isNAT)
@@ -77,7 +77,7 @@ func (p *Publisher) Reopen(ctx context.Context, i *inventory.Instance) error {
 	return p.Point(ctx, nil, i)
 }
 
-// accessRemovalDelay is how long the host needs to notice a call of removeClosedPortAccess. The host sends no confirmation.
+// accessRemovalDelay is how long it takes until removeClosedPortAccess has an effect on the host. There is no confirmation to wait for.
 const accessRemovalDelay = 350 * time.Millisecond
 
 // awaitAccessRemoval waits until the latest removeClosedPortAccess has taken effect. It must be called before a port is opened.
@@ -89,9 +89,9 @@ func (p *Publisher) awaitAccessRemoval(ctx context.Context) error {
 	return nil
 }
 
-// removeClosedPortAccess removes the tag launcher.ClosedKey. An update sets this tag on the instances that it starts. It lets them connect to ports
-// that are closed to clients, because software often needs such a port to start. The tag must be gone before the instance gets clients, or they
-// could reach the closed ports of other instances through it.
+// removeClosedPortAccess removes the tag launcher.ClosedKey, which an update sets on the instances that it starts. The tag lets them connect to ports
+// that are closed to clients, because software often needs such a port to start. The tag must be gone before the instance gets clients, or those
+// clients could use the instance to reach the closed ports of other instances.
 func (p *Publisher) removeClosedPortAccess(ctx context.Context, i *inventory.Instance) error {
 	if i.Config[launcher.ClosedKey] == "" {
 		return nil

@@ -13,12 +13,15 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// forward implements the interface endpoint on a bridge, as an Incus network forward. A forward sends all connections to a single instance. A switch
-// to another instance is not reliably in effect until confirm has run.
+// forward implements the interface endpoint on a bridge. An endpoint is an App's stable address for clients. Here it consists of the App's rules (one per
+// port) in an Incus network forward, and sends all connections to a single instance. A switch to another instance is not reliably in effect until
+// confirm has run.
 //
 // In the embedded Endpoint, Want is the configured endpoint or nil, and id identifies its forward. "Former" endpoints are those that the App had at
-// the start of the apply (Before), and that are no longer configured. Several Apps can share a forward, so the methods edit only the rules of this
-// App, listeners.owner.
+// the start of the apply (Before), and that are no longer configured.
+//
+// Several Apps can share a network forward. An inventory.Listener is the whole Incus object, and an inventory.Forward is one App's part of it, that is, an
+// endpoint as read from the server. e.listeners reads and writes the Incus objects, and edits only the rules of this App, e.listeners.owner.
 type forward struct {
 	*Endpoint
 	isConfirmed bool             // whether confirm has succeeded since the latest switch
@@ -56,7 +59,7 @@ func (e *forward) delete(ctx context.Context) error {
 
 // repair switches the endpoint to a running instance if its target is gone or stopped.
 func (e *forward) repair(ctx context.Context, a inventory.App) error {
-	f, exists := e.current()
+	f, exists := e.current() // the configured endpoint as it was when the apply began
 	if !exists || f.Serves(a) {
 		return nil
 	}
@@ -65,7 +68,7 @@ func (e *forward) repair(ctx context.Context, a inventory.App) error {
 			if err := e.switchTo(ctx, active); err != nil {
 				return err
 			}
-			return e.confirmSwitch(ctx) // the previous target may be left over from an interrupted apply, and about to be deleted
+			return e.confirmSwitch(ctx) // confirm now, because the previous target may be a leftover of an interrupted apply that is about to be deleted
 		}
 	}
 	return nil
@@ -96,7 +99,7 @@ func (e *forward) setRules(ctx context.Context, action string, rules []inventory
 	if sent {
 		e.isConfirmed, e.lastRules = false, nil
 	}
-	if err == nil && (sent || e.lastRules != nil) { // a call that writes nothing only updates the record of an earlier write
+	if err == nil && (sent || e.lastRules != nil) { // if this apply has written nothing yet, lastRules stays nil, so that confirm has nothing to repeat
 		e.lastRules = rules
 	}
 	return err
@@ -209,7 +212,7 @@ func (e *forward) confirm(ctx context.Context) error {
 		return err
 	}
 
-	// A provider configuration with another lock_project doesn't see our lock, and may have written the previous rules back.
+	// Write the rules again if they have changed: a provider with another lock_project doesn't see our lock, and may have put the previous rules back.
 	if e.lastRules != nil {
 		if err := e.setRules(ctx, "switch endpoint "+e.id().Address+" again", e.lastRules); err != nil {
 			return err

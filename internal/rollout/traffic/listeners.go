@@ -185,6 +185,7 @@ func (s listeners) patchBalancer(ctx context.Context, have, next inventory.Liste
 			return err
 		}
 
+		// A draining rule only keeps old connections alive, so its backends are not worth waiting for.
 		servesClientsFromMissing := func(r inventory.Rule) bool {
 			return !isDrainingRule(r) && slices.ContainsFunc(r.Targets, func(t inventory.Target) bool { return t.Address == missingAddress })
 		}
@@ -200,8 +201,8 @@ func (s listeners) patchBalancer(ctx context.Context, have, next inventory.Liste
 	}
 }
 
-// dropBackend removes the targets with the given address from next, and reports whether it has removed any. It keeps targets that are new in next
-// compared with have. It warns if it removes a serving backend of another App.
+// dropBackend removes the backends (targets) with the given address from next, and reports whether it has removed any. It keeps those that are not in
+// have, so the update fails if the missing backend is one that it is meant to add. It warns if it removes a serving backend of another App.
 func (s listeners) dropBackend(have, next inventory.Listener, address string) (dropped bool) {
 	for n, rule := range next.Rules {
 		next.Rules[n].Targets = slices.DeleteFunc(slices.Clone(rule.Targets), func(t inventory.Target) bool {
@@ -219,13 +220,13 @@ func (s listeners) dropBackend(have, next inventory.Listener, address string) (d
 	return dropped
 }
 
-// reapply makes Incus apply all forwards of a network again, by changing a tag of one of them.
+// reapply makes Incus apply all forwards of a network again. Any change to one of them has that effect, so it increments a counter in a tag.
 func (s listeners) reapply(ctx context.Context, at inventory.ListenerID) error {
 	return s.withLock(ctx, at, func(ctx context.Context, have inventory.Listener) error {
 		if !have.Has(s.owner) {
 			return nil
 		}
-		times, _ := strconv.Atoi(have.Config[app.KeyWritten])
+		times, _ := strconv.Atoi(have.Config[app.KeyWritten]) // 0 without the tag
 		again := incus.NetworkForward{Description: have.Description, Config: map[string]string{app.KeyWritten: strconv.Itoa(times + 1)}}
 		return s.incus.PatchNetworkForward(ctx, at.Network, at.Address, again)
 	})

@@ -15,7 +15,7 @@ import (
 // back, Finish runs the final steps on the new version, and PrepareDestroy prepares the App for being destroyed instead.
 //
 // Seen.Upgraded returns the new writer if it is promoted, and otherwise nil. Clients may have written to a promoted writer, so there is no rollback
-// from then on.
+// from then on. WasSuspended is true for an old instance that was suspended but has been started since, so its data may be newer than the converted copy.
 
 // Resolve handles an unfinished upgrade. If the new writer is promoted, it deletes the old instances. Otherwise it rolls the upgrade back.
 func (a *App) Resolve(ctx context.Context) error {
@@ -93,12 +93,13 @@ func (a *App) Finish(ctx context.Context, check func(ctx context.Context, key, i
 	if len(notes) > 0 {
 		a.Warn(title, "%s", strings.Join(notes, "\n"))
 	}
+	// Remove the role tag. Tag also writes the instance's description, so it is given the configured one.
 	return a.Instances.Tag(ctx, name, a.Plan.Rendered[key].Spec.InPlace.Description, map[string]string{app.KeyUpgrade: ""})
 }
 
 // PrepareDestroy is called before an App with an unfinished upgrade is destroyed. Volumes can outlive the App, so it marks those of one version as
 // discarded or replaced, to keep a new App from mixing the data of two major versions. The old version's data stays current unless the new writer
-// was promoted.
+// was promoted. DiscardDuplicates(a, b) marks the volumes of a for deletion, except those that b mounts too.
 func PrepareDestroy(ctx context.Context, volumes *volume.Store, seen inventory.App) error {
 	promotedWriter := seen.Upgraded()
 	for _, i := range seen.WithRole(app.OldStandby, app.OldWriter) {

@@ -103,17 +103,17 @@ func (a Agent) Mount(ctx context.Context, folder string, volumes map[string]volu
 	return nil
 }
 
-// Purpose returns the word that identifies this agent in the names of its temporary snapshots. It includes the name of the backup, because several
-// agents can back up the same owner.
+// Purpose returns the word that identifies this agent in the names of its temporary snapshots. It includes the name of the homelabops_backup, because
+// several of them can back up the same owner (a stack or an App).
 func (a Agent) Purpose() string {
-	if a.Settings.ProgramDigest == "" { // the old release b3915cf7 recorded no program, and used a fixed word
+	if a.Settings.ProgramDigest == "" { // only an agent of the old release b3915cf7 lacks the digest, and its snapshots have a fixed word
 		return "backup"
 	}
 	return "backup-" + a.Settings.Name
 }
 
-// Clone describes the temporary clone of v from which the agent reads during a backup. It does not create the clone. The clone is a partial volume
-// that is never completed, so it keeps its temporary name until it is deleted.
+// Clone describes the temporary clone of v from which the agent reads during a backup. It does not create the clone. A volume.Partial normally has a
+// temporary name only until it is filled. The clone never gets its FinalName, so Tidy can delete it like any unfinished volume.
 func (a Agent) Clone(v volume.Stored) volume.Partial {
 	config := inventory.Patched(volume.Untagged(v.Config), map[string]string{app.KeyPhase: string(app.Copying)})
 	return volume.Partial{Location: v.Location, Owner: a.Settings.Instance, FinalName: v.Name, Config: config}
@@ -127,7 +127,7 @@ func (a Agent) Tidy(ctx context.Context) error {
 		return err
 	}
 
-	// Detach all clones and folders in one request.
+	// Detach all clones and folders in one request. SourceFolder is where the agent mounts the data to back up.
 	err := a.editDevices(ctx, func(devices map[string]map[string]string) {
 		maps.DeleteFunc(devices, func(_ string, device map[string]string) bool { return app.PathIsWithin(device["path"], SourceFolder) })
 	})
@@ -160,7 +160,7 @@ type DamageError string
 
 func (e DamageError) Error() string { return string(e) }
 
-// DamageStatus is the exit status with which Program reports a DamageError.
+// DamageStatus is the exit status with which Program, the agent's executable, reports a DamageError.
 const DamageStatus = 3
 
 // Run runs Program with the given arguments in the agent's container, logs its progress, and returns the rest of its standard output. The output is

@@ -76,13 +76,13 @@ type Volume struct {
 	Folder string `json:"folder"`
 	Bytes  uint64 `json:"bytes"`            // disk space used by its files
 	Unused bool   `json:"unused,omitempty"` // no instance had it mounted
-	Seed   bool   `json:"seed,omitempty"`   // it was taken from one member of a cluster, and belongs to no particular replica
+	Seed   bool   `json:"seed,omitempty"`   // it was taken from one member of a database cluster, and belongs to no particular replica
 }
 
 // AsSeed returns the identity under which the volume of a cluster member is backed up. The identity omits the replica, so that it is the same
 // whichever member provides the data.
 func AsSeed(v volume.Identity) volume.Identity {
-	const noReplica, isShared = "", true // gives the name "<App>-<volume>"
+	const noReplica, isShared = "", true // name it like a volume that all replicas share: "<App>-<volume>"
 	name := app.VolumeName(v.Owner(), noReplica, v.Config[app.KeyVolume], isShared)
 	return volume.Identity{Name: name, Config: inventory.Patched(v.Config, map[string]string{app.KeyReplica: ""})}
 }
@@ -101,7 +101,7 @@ func Describe(owner string, l restore.Live, now time.Time) Manifest {
 	}
 
 	for _, raw := range l.Instances {
-		tags, _, _ := app.ParseTags(raw.Config)
+		tags, _, _ := app.ParseTags(raw.Config) // only an instance whose tags say that it is active is listed
 		if _, listed := m.App(tags.App); !listed && tags.Phase == app.Active {
 			m.Apps = append(m.Apps, App{
 				Name: tags.App, Type: tags.Type, Image: app.BackupOf(raw.Config).Image, Digest: tags.Digest, Version: tags.Version,
@@ -113,8 +113,8 @@ func Describe(owner string, l restore.Live, now time.Time) Manifest {
 
 	for _, v := range l.Volumes {
 		entry := Volume{Identity: v.Identity(), Folder: v.Name, Unused: !l.Mounts(v)}
-		// The files are restored through the agent's container, whose user IDs map to other IDs on the server. A virtual machine would see those
-		// other IDs as the owners, unless the volume maps IDs at mount time.
+		// A restore creates the volume with entry.Config, and writes the files through the agent's container, whose user IDs map to other IDs on the
+		// server. A virtual machine would see those other IDs as the owners. ShiftedKey prevents that: it makes the volume map IDs at mount time.
 		if hasVM {
 			entry.Config[incus.ShiftedKey] = "true"
 		}
@@ -137,7 +137,7 @@ func (m Manifest) For(owner string, upstreams map[string]string) Manifest {
 	renamed := Manifest{Format: m.Format, Owner: owner, Time: m.Time, Folders: m.Folders, Exclude: m.Exclude, ExcludeCaches: m.ExcludeCaches}
 	newNames := map[string]string{m.Owner: owner} // maps old names to new names
 	for _, a := range m.Apps {
-		name := owner + strings.TrimPrefix(a.Name, m.Owner)
+		name := owner + strings.TrimPrefix(a.Name, m.Owner) // the names of a stack's services begin with the stack's name
 		if a.Upstream != "" {
 			name = upstreams[a.Upstream]
 		}
@@ -179,7 +179,7 @@ type Snapshot struct {
 }
 
 // FindBeforeLoss finds in all the last backup from before the loss of most of the owner's data. It reports false if s records no such loss.
-func (s Snapshot) FindBeforeLoss(all []Snapshot) (fuller Snapshot, found bool) {
+func (s Snapshot) FindBeforeLoss(all []Snapshot) (beforeLoss Snapshot, found bool) {
 	if at := slices.IndexFunc(all, func(other Snapshot) bool { return other.ID == s.LastBeforeLoss }); at >= 0 && s.LastBeforeLoss != "" {
 		return all[at], true
 	}

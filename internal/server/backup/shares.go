@@ -56,14 +56,15 @@ func (s Sources) shareOf(folder string) (launcher.Share, bool) {
 	return launcher.Share{}, false
 }
 
-// mountHelperName returns the name of the helper container for the shares that are mounted below a folder of the agent.
+// mountHelperName returns the name of the helper container for the shares that are mounted below a folder of the agent. The name is deterministic, so
+// that the cleanup after an interrupted backup can find the container.
 func (a Agent) mountHelperName(folder string) string {
 	return temporary.ToolboxName(fmt.Sprintf("share-%.6x", sha256.Sum256([]byte(a.Name+folder))))
 }
 
 // mountShare attaches a share to the agent at the path at.
 func (a Agent) mountShare(ctx context.Context, share launcher.Share, at string) error {
-	if !lxc.HasPlainOptions(share) {
+	if !lxc.HasPlainOptions(share) { // the mount options, which include the password, contain a character that the hook can't pass on
 		return errors.New("a secret of the share has a comma, a double quote or a line break. Choose another one on the NAS")
 	}
 	share.Path = path.Join(shareMountRoot, rand.Text())
@@ -95,8 +96,8 @@ func (a Agent) startMountHelper(ctx context.Context, name string, share launcher
 	if err := instances.Discard(ctx, name); err != nil { // a killed process may have left it
 		return err
 	}
-	post := temporary.Toolbox(name, a.Name, agent.ExpandedConfig, agent.ExpandedDevices)
-	post.Config[renderer.RawLXCKey] = strings.Join(lxc.HostMountLines(share), "\n") // raw.lxc, with the hook that mounts the share on the server
+	post := temporary.Toolbox(name, a.Name, agent.ExpandedConfig, agent.ExpandedDevices) // the request for a container without an image
+	post.Config[renderer.RawLXCKey] = strings.Join(lxc.HostMountLines(share), "\n")      // raw.lxc, with the hook that mounts the share on the server
 	if _, err := instances.Create(ctx, Agent{Instance: *agent}.Node(), post, instances.Clock.Now().Add(retry.OperationTimeout)); err != nil {
 		return fmt.Errorf("could not create the temporary container %s: %w", name, err)
 	}

@@ -50,17 +50,17 @@ func (s *lookup) remoteHint() string {
 
 // downloadAdvice tells the user how to fix a download error. It returns "" if there is no specific advice.
 func (s *lookup) downloadAdvice(err error) string {
-	server, remote := s.configuredSource.Server, s.parsedName.Remote
+	server, remote := s.configuredSource.Server, s.parsedName.Remote // the address of the image server, and its name in `image_remotes`
 	switch {
 	case errors.Is(err, incus.ErrArchitecture):
 		return "Use an image or tag for the architecture of the server."
-	case !s.image.Downloaded(): // a local image; the remaining advice is about remotes
+	case !s.image.Downloaded(): // the image does not come from a remote, and the remaining advice is about remotes
 		return ""
 	case errors.Is(err, incus.ErrNotFound):
 		return fmt.Sprintf("%s has no such image. Check the name and the tag in `image`.", server) + s.remoteHint()
 	case errors.Is(err, incus.ErrImageLimit):
 		return LimitAdvice
-	case errors.Is(err, incus.ErrImageAccess) && s.remote.ServerLogsIn: // the provider sends no login, so the server uses its own
+	case errors.Is(err, incus.ErrImageAccess) && s.remote.ServerLogsIn: // the provider sends no login, so the Incus server uses its own
 		return fmt.Sprintf("%s denies access to the Incus server. Remove send_login = false from %q in `image_remotes`, or log in on each node: %s",
 			server, remote, app.ManualURL+"guides/images.md#log-in-on-the-server")
 	case errors.Is(err, incus.ErrImageBusy): // a temporary failure, which has already been retried

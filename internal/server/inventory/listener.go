@@ -13,7 +13,7 @@ import (
 )
 
 // This file defines Listener, a common representation of Incus network forwards and load balancers. Several Apps can share one listen address, so the
-// listener's tags record which App owns which port: app.KeyApp and app.KeyProject if one App owns them all, and otherwise app.KeyOwners.
+// listener's tags record which App owns which port: app.KeyApp and app.KeyProject if one App owns a whole forward, and otherwise app.KeyOwners.
 
 // ListenerID identifies a Listener.
 type ListenerID struct {
@@ -126,7 +126,7 @@ func (l Listener) withOwners() Listener {
 
 	owners := map[string]Owner{}
 	if l.soleOwner() == "" {
-		_ = json.Unmarshal([]byte(l.Config[app.KeyOwners]), &owners) // if the tag was damaged by hand, no App may change the rules
+		_ = json.Unmarshal([]byte(l.Config[app.KeyOwners]), &owners) // if the tag is damaged, the rules get no owner, so no App changes them
 	}
 	for n, r := range l.Rules {
 		l.Rules[n].Owner = cmp.Or(l.soleOwner(), owners[r.key()])
@@ -169,7 +169,7 @@ func (l Listener) PatchWithRules(owner Owner, rules []Rule) Listener {
 	if first := next.Rules[0].Owner; len(next.RulesOf(first)) == len(next.Rules) { // one App owns all rules
 		project, name := first.Split()
 		next.Description = "endpoint of App " + name
-		if !l.Balanced { // a load balancer can have reserved ports, which only KeyOwners can list
+		if !l.Balanced { // a load balancer needs KeyOwners even then, because only that tag can list its reserved ports
 			next.Config[app.KeyApp], next.Config[app.KeyProject] = name, project
 			return next
 		}

@@ -12,14 +12,16 @@ import (
 // which run on the server, turn that file into a symbolic link into the log volume for the duration of each run. No process in the container is
 // involved, so even the last lines before a crash are logged.
 //
-// LXC empties the file when it reaches a size limit. LXC's own rotation is no alternative: it creates files that the container cannot read, and
-// it stops logging if LXC is built with Landlock. Instead, the file belongs to the container's root user during the run, and the watcher (a
-// process of the provider's launcher inside the container) keeps it short.
+// LXC empties the file when it reaches a size limit. To keep that from happening, the watcher (a process of the provider inside the container) keeps
+// the file short, so the file belongs to the container's root user during the run. LXC's own rotation is no alternative: it creates files that the
+// container cannot read, and it stops logging if LXC is built with Landlock.
+//
+// In the scripts, hookLines replaces VOLUME with the folder of the log volume, and SUFFIX with the end of the names of this instance's log files.
 
 // marker is the start of the first line that hookLines generates.
 const marker = "lxc.console.size = "
 
-// The sizes at which LXC empties a log.
+// The sizes at which LXC empties the log of a container without and with a watcher.
 const (
 	unwatchedSize = "4MB"
 	watchedSize   = "256MB" // only reached if the watcher has died; holes in the file count too
@@ -58,9 +60,11 @@ const beforeStart = `rm -f "$LXC_CONSOLE_LOGPATH";` + enterVolume + `
 		else [ $((long += 1)) -le 10 ] || rm "$run"; fi;
 	done`
 
-// afterStop replaces the run's file with a copy of its last MiB, because LXC is about to overwrite the open file with the unread part of its buffer.
-// It also replaces the link with the end of the output, for `incus console --show-log`. The link may be missing, because Incus deletes it after two
-// days.
+// afterStop replaces the run's file with a copy of its last MiB. LXC still has the original open, and is about to overwrite it with the unread part of its
+// buffer. The script also replaces the link with a regular file that has the end of the output, for `incus console --show-log`.
+//
+// It does nothing if console.log is a regular file, which means that beforeStart has not redirected it. A missing link is fine, because Incus deletes it
+// after two days. The empty loop leaves the newest file of this instance in $run.
 const afterStop = `[ -h "$LXC_CONSOLE_LOGPATH" ] || [ ! -e "$LXC_CONSOLE_LOGPATH" ] || exit;` + enterVolume + `
 	for run in [1-9]*SUFFIX; do true; done;
 	tail -c 1048576 "$run" >"$run.cut" && touch -r "$run" "$run.cut" && mv "$run.cut" "$run";

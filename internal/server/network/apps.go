@@ -18,7 +18,8 @@ import (
 )
 
 // This file manages the bridge of a homelabops_network resource, which Apps outside of stacks can join. Package addresses assigns the addresses of
-// their instances.
+// their instances. In a cluster, each node has a "link": a small container on the bridge that answers DNS queries and tunnels packets to the other nodes.
+// A Link value holds the settings that these containers share.
 
 // ForApps is the desired state of a homelabops_network's bridge. The bridge's settings depend on the cluster's nodes but not on any App, so a rollout
 // never changes the bridge.
@@ -74,7 +75,7 @@ func (a ForApps) parse(current incus.Network) (_ *AppBridge, err error) {
 			a.Name, current.Config["ipv4.address"]).Err
 	}
 
-	link := cmp.Or(parseBridge(current).Link, &Link{})
+	link := cmp.Or(parseBridge(current).Link, &Link{}) // the link settings that desiredConfig has stored
 	a.IsUnencrypted = link.IsUnencrypted
 	addressed := Addressed{Name: a.Name, Gateway: a.Subnet.Gateway(), Addressing: Addressing{Link: link}}
 	return &AppBridge{ForApps: a, Addressed: addressed, UsedBy: current.UsedBy, config: current.Config}, nil
@@ -93,7 +94,7 @@ func (a ForApps) ChooseSubnet(ctx context.Context, server Incus) (addresses.Subn
 	}
 
 	n := Network{Project: a.Project, Owner: app.NetworkOwner(a.Name)}
-	known, _ := readRoster(ctx, server, a.Project) // the roster only saves requests, so an error doesn't matter
+	known, _ := readRoster(ctx, server, a.Project) // this index of the project's bridges only saves requests, so an error doesn't matter
 	used, err := n.readUsedSubnets(ctx, server, known)
 	if err != nil {
 		return a.Subnet, fmt.Errorf("could not find a subnet: %w", err)
@@ -142,8 +143,8 @@ func (a ForApps) Changes(ctx context.Context, server Incus, nodes fleet.Fleet, c
 	return config, err
 }
 
-// linkMAC is the MAC address of every link container. Instances cache it for all addresses on other nodes, and would need half a minute to learn a
-// different MAC address.
+// linkMAC is the MAC address of every link container. It is fixed, because instances cache it for all addresses on other nodes, and would need half a
+// minute to learn a different one.
 const linkMAC = "02:68:6c:00:00:02"
 
 // desiredConfig returns the config keys that the provider keeps up to date. In a cluster, they make dnsmasq forward the names of instances to the
@@ -164,6 +165,7 @@ func (a ForApps) desiredConfig(ctx context.Context, server Incus, nodes fleet.Fl
 		config["raw.dnsmasq"] = fmt.Sprintf("server=/incus/%[1]s\nserver=//%[1]s", link.Address) // "//" matches names without a dot
 	}
 
+	// Store the link settings in the tag in which a stack's bridge describes its members. This bridge has no members, so the rest stays empty.
 	text, _ := json.Marshal(memberSummary{Addressing: Addressing{Link: link}}) // can't fail for strings and addresses
 	config[keyMembers] = string(text)
 	return config, nil
@@ -178,7 +180,7 @@ func (a ForApps) addTunnel(ctx context.Context, server Incus, nodes fleet.Fleet,
 	}
 
 	ends := &allocator{bridge: bridge, nodes: nodes, usedAddresses: used}
-	if previous.Port == 0 {
+	if previous.Port == 0 { // a new tunnel needs a port that no other tunnel uses
 		ends.usedPorts, ends.err = readTunnelPorts(ctx, server, nil) // nil: no other bridges are about to be created
 	}
 	ends.addTunnel(link, previous)

@@ -81,7 +81,7 @@ func (all Losses) Repair(ctx context.Context, server Networks, instances *instan
 	}
 
 	devices := map[string][]string{}
-	for _, l := range all {
+	for _, l := range all { // a loss without a bridge is that of a proxy device, which publishes a port; attaching it again reinstalls its rules
 		if l.Bridge == nil {
 			devices[l.Instance] = append(devices[l.Instance], l.Device)
 		}
@@ -102,7 +102,7 @@ func (all Losses) Describe() string {
 		if l.Owner != "" {
 			networkPrefix := app.NetworkOwner("") // the owner "network.NAME" is shown as "network NAME"
 			owners = append(owners, strings.Replace(l.Owner, networkPrefix, "network ", 1))
-		} else {
+		} else { // the user's own bridge, which no apply repairs
 			commands = append(commands, fmt.Sprintf("`incus network set %s %s=%s`", l.Bridge.Name, firewallKey, nextFirewallValue(*l.Bridge)))
 		}
 	}

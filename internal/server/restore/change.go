@@ -55,8 +55,9 @@ func newestInstance(a inventory.App) *inventory.Instance {
 // withConfig returns v with the fields filled in that depend on want, the volume's configuration in App a.
 func withConfig(v Volume, a renderer.App, want renderer.Volume) Volume {
 	v.IsUnmanaged, v.Shared = want.Existing != "", want.Shared
-	// Common is set for a volume that belongs to a stack rather than to one App.
-	v.isExternal, v.isSingleFile = v.IsUnmanaged && a.IsService(), want.IsFile()
+	v.isExternal = v.IsUnmanaged && a.IsService() // an external volume of a Compose file
+	v.isSingleFile = want.IsFile()
+	// Common is set for a volume that belongs to a stack, and its Folder if the volume has taken over the data of a server folder.
 	v.replacesFolder = want.Common != nil && want.Common.Folder != ""
 	return v
 }
@@ -105,7 +106,9 @@ func (s *Store) volumesAfterChange(ctx context.Context, c PlannedApp) (all []Vol
 		if err != nil {
 			return nil, nil, err
 		}
-		all, upstreams = append(all, volumesOf(a, renderer.App{AppSpec: renderer.AppSpec{Volumes: c.upstreamVolumes(a)}})...), append(upstreams, a)
+		configured := renderer.App{AppSpec: renderer.AppSpec{Volumes: c.upstreamVolumes(a)}}
+		all = append(all, volumesOf(a, configured)...)
+		upstreams = append(upstreams, a)
 	}
 	return all, upstreams, nil
 }
@@ -151,6 +154,7 @@ func WithoutPoint(owner string) Rollout {
 // Prepare determines the restore point that a joint rollout of the given Apps has to take, and the one that it returns to, if any. It changes nothing
 // on the server.
 func (s *Store) Prepare(ctx context.Context, changes []PlannedApp) (Rollout, error) {
+	// SameImage is only the initial reason, because the caller has yet to add the new images.
 	result := Rollout{Point: Point{Owner: changes[0].Owner(), IsJoint: true, Reason: SameImage}}
 	var (
 		volumesAfter, volumesBefore []Volume
@@ -192,7 +196,7 @@ func (s *Store) Prepare(ctx context.Context, changes []PlannedApp) (Rollout, err
 		default:
 			v.Node = stored.Node
 			result.Point.Volumes = append(result.Point.Volumes, v)
-			if isFromThisApply := stored.Config[app.KeyRun] == s.Volumes.Run; !isFromThisApply {
+			if isFromThisApply := stored.Config[app.KeyRun] == s.Volumes.Run; !isFromThisApply { // Run is the ID of this apply
 				result.PriorVolumes = append(result.PriorVolumes, v)
 			}
 		}
@@ -207,7 +211,7 @@ func (s *Store) Prepare(ctx context.Context, changes []PlannedApp) (Rollout, err
 		return result, nil
 	}
 
-	// The user has set restore_point. Restore the volumes that stay in use, except for those that keep their current data.
+	// The user has set restore_point. Restore the volumes that stay in use, except for those that keep their current data, such as external ones.
 	result.Point.Reason = Return
 	result.Target = findPoint(all, targetName)
 	if result.Target == nil {

@@ -12,9 +12,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// This file manages the restore points of an App whose instances form a cluster. They consist of whole volumes, called seeds, instead of snapshots: a
-// member's volume is deleted with its instance, so a snapshot would not survive the next update. Each seed carries the restore point's record, as
-// JSON, in its app.KeyPoint tag. Only the user deletes these restore points.
+// This file manages the restore points of an App whose instances (members) form a cluster, such as a replicated database. It is not about Incus clusters.
+// A member's volume is deleted with its instance, so a snapshot would not survive the next update. These restore points therefore consist of whole
+// volumes, called seeds. Each seed carries the restore point's record, as JSON, in its app.KeyPoint tag. Only the user deletes these restore points.
 //
 // To return to such a restore point, a new cluster is formed on clones of the seeds. The old cluster's volumes then become a restore point too.
 
@@ -35,7 +35,7 @@ func (p Point) SeedTag() string {
 // is not a seed.
 func SeedOf(config map[string]string) (owner, name string) {
 	var record clusterRecord
-	_ = json.Unmarshal([]byte(config[app.KeyPoint]), &record)
+	_ = json.Unmarshal([]byte(config[app.KeyPoint]), &record) // fails without the tag, and leaves record empty
 	return record.Owner, record.Name
 }
 
@@ -92,7 +92,7 @@ func (s *Store) SetAside(ctx context.Context, name string, old *inventory.Instan
 	if err != nil {
 		return err
 	}
-	volumes = slices.DeleteFunc(volumes, func(v volume.Stored) bool {
+	volumes = slices.DeleteFunc(volumes, func(v volume.Stored) bool { // drop the volumes that a new member mounts
 		return slices.ContainsFunc(newMembers, func(i *inventory.Instance) bool { return i.VolumeAt(v.Config[app.KeyVolume]) == v.Name })
 	})
 

@@ -14,6 +14,9 @@ import (
 
 // This file protects data after an interrupted apply. The App may run for days before the next apply, so both the data from before the update and the
 // data written since can be valuable. The provider continues with one of them, and keeps the other as a restore point that only the user deletes.
+//
+// A rollout that stops several Apps together leaves a Journal on the server, which names the restore point to roll back to. saveInterrupted and
+// keepFromPruning handle that case. KeepAbandoned handles a replica that was updated on its own, whose new instance is called the candidate.
 
 // Titles of the warnings about data that a rollback has kept.
 const (
@@ -48,8 +51,10 @@ func (s *Store) lastStarts(ctx context.Context, apps []string) (startTimes, erro
 
 // saveInterrupted saves the current data of the journal's Apps as a restore point, before a rollback overwrites it. The Apps must be stopped.
 //
-// The record lists an App with its new image if the new instance has run, or if the interrupted apply was returning the data to a restore point of
-// that image. Otherwise it lists the old image.
+// The restore point must name the image that fits the saved data. That is an App's old image, unless:
+//   - its new instance has run, and so may have changed the data, or
+//   - the interrupted apply was returning to an earlier restore point, and so may have restored the data for the new image. This no longer counts once
+//     a rollback has begun to undo that (j.IsRestoring).
 func (s *Store) saveInterrupted(ctx context.Context, j Journal, apps []inventory.App, started startTimes) error {
 	// The new restore point has the same volumes as the one that the journal is about to restore.
 	p := j.Point
@@ -80,7 +85,7 @@ func (s *Store) saveInterrupted(ctx context.Context, j Journal, apps []inventory
 	return nil
 }
 
-// keepFromPruning renames the restore point of a journal that won't be rolled back, so that no later apply prunes it.
+// keepFromPruning renames the restore point of a journal that won't be rolled back. Pruning goes by the name, so no later apply deletes it.
 func (s *Store) keepFromPruning(ctx context.Context, j Journal) error {
 	found, err := s.withSnapshots(ctx, j.Point)
 	if err != nil {
@@ -109,12 +114,12 @@ func (s *Store) KeepAbandoned(ctx context.Context, candidate, old *inventory.Ins
 		return err
 	}
 
-	// Find the restore point that the rollback is going to restore. A replica's first instance has its name in a tag.
+	// Find the restore point that the rollback is going to restore. It is named after the old instance. Without one, the candidate has the name in a tag.
 	beforeName := candidate.Config[app.KeyFound]
 	if old != nil {
 		beforeName = nameBeforeReplacing(old)
 	}
-	before, owned, err := s.findReplicaPoint(ctx, beforeName, candidate, nil)
+	before, owned, err := s.findReplicaPoint(ctx, beforeName, candidate, nil) // owned has the candidate's restorable volumes, by device
 	if err != nil {
 		return err
 	}

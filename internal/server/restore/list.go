@@ -62,7 +62,7 @@ func mountsOf(a inventory.App) []Volume {
 	return all
 }
 
-// ownersVolumes returns the custom volumes that are mounted by any App that shares its restore points with c.
+// ownersVolumes returns the custom volumes that are mounted by any App with the same owner as c, that is, by the services of its stack.
 func (c PlannedApp) ownersVolumes() (all []Volume) {
 	for _, raw := range c.Observed.Project.OfOwner(c.Want.App.Owner) {
 		for _, m := range inventory.MountsOf(raw.Devices) {
@@ -79,19 +79,19 @@ func mountedVolume(i *inventory.Instance, device string) Volume {
 }
 
 // readPoints returns the owner's restore points that have a snapshot on one of the known volumes, newest first. Unlike List, it includes
-// incomplete and leftover restore points.
+// incomplete restore points, and leftovers: those of an update that is unfinished or was rolled back.
 func (s *Store) readPoints(ctx context.Context, owner string, known []Volume) ([]Point, error) {
 	collector, cache := pointCollector{owner, map[string]*Point{}}, s.newVolumeCache()
 	hasNoPool := func(v Volume) bool { return v.Pool == "" } // the profile that determines the pool doesn't exist yet
 	known = appendByLocation(nil, slices.DeleteFunc(slices.Clone(known), hasNoPool))
 	isKnown := func(v Volume) bool { return slices.ContainsFunc(known, v.sameAs) }
 
-	// The loop appends the further volumes that the records name. Such a volume is no longer mounted, and may have moved before that, so the
-	// records can disagree about its location. The loop tries each location until it finds snapshots.
+	// volumes is a work list. It starts with the known volumes, and grows by the other volumes that the records of their snapshots name. Those are no
+	// longer mounted, and may have moved between pools or nodes, so the records can disagree about their location. Each location gets its own entry.
 	volumes := slices.Clone(known)
 	var withSnapshots []Volume
 	for n := 0; n < len(volumes); n++ {
-		if n >= len(known) && slices.ContainsFunc(withSnapshots, volumes[n].sameAs) {
+		if n >= len(known) && slices.ContainsFunc(withSnapshots, volumes[n].sameAs) { // already found at another location
 			continue
 		}
 
@@ -126,19 +126,19 @@ func (s *Store) readPoints(ctx context.Context, owner string, known []Volume) ([
 }
 
 // snapshotLocations returns the volumes that may store snapshots of v: v itself and its spares. Only their names and locations are reliable. Reading
-// a volume is slow, so on a standalone server it skips reading v if no other volume has a related name.
+// a volume is slow, so on a standalone server it returns v unread if no other volume has a name that a spare of v could have.
 func (s *Store) snapshotLocations(ctx context.Context, cache *volumeCache, v Volume) ([]volume.Stored, error) {
 	server, err := s.Reader.Incus.GetServer(ctx)
 	if err != nil || server.Environment.ServerClustered {
 		return cache.volumeAndSpares(ctx, v)
 	}
 
-	isRelative := func(name string) bool { return name != v.Name && volume.NamesOf(groupOf(v).namePrefix)(name) }
-	relatives, err := s.Volumes.InPool(ctx, v.Pool, isRelative)
+	mayBeSpare := func(name string) bool { return name != v.Name && volume.NamesOf(groupOf(v).namePrefix)(name) }
+	possibleSpares, err := s.Volumes.InPool(ctx, v.Pool, mayBeSpare)
 	if err != nil {
 		return nil, err
 	}
-	if len(relatives) > 0 {
+	if len(possibleSpares) > 0 {
 		return cache.volumeAndSpares(ctx, v)
 	}
 	return []volume.Stored{{StorageVolume: incus.StorageVolume{Name: v.Name}, Location: v.location()}}, nil
@@ -180,7 +180,7 @@ func (c pointCollector) add(found snapshot, raw incus.StorageVolumeSnapshot) ([]
 	if isUnrelated || hasOtherOwner {
 		return nil, nil
 	}
-	if err != nil {
+	if err != nil { // checked only now, because an unreadable record in an unrelated snapshot doesn't matter
 		return nil, err
 	}
 

@@ -20,7 +20,7 @@ import (
 // Users names the instances that use the volumes of a restore point.
 type Users struct {
 	Stopped []string // must stay stopped while the snapshots are taken
-	Running []string // are only frozen for the snapshots, because their software can recover from a power cut
+	Running []string // are only frozen: the snapshots then look like the data after a power cut, from which their software can recover
 }
 
 // Take takes a restore point, and makes sure that the instances named in stopped don't run in the meantime. Snapshots that already exist under the
@@ -37,7 +37,7 @@ func (s *Store) TakeBeside(ctx context.Context, p Point, users Users, early Earl
 	}
 	take := func(starts instance.StartTimes) error {
 		if !early.isStillValid(p, starts) {
-			if early.mayHaveSnapshots {
+			if early.mayHaveSnapshots { // they are outdated or incomplete, and would be reused unless they are deleted
 				if err := discard(); err != nil {
 					return err
 				}
@@ -88,7 +88,7 @@ func (s *Store) snapshotFrozen(ctx context.Context, p Point, running []string) e
 		if err := s.takeSnapshots(ctx, p); err != nil {
 			return err
 		}
-		return s.Instances.CheckFrozen(ctx, running)
+		return s.Instances.CheckFrozen(ctx, running) // an instance that had just crashed was not frozen, and Incus may have restarted it since
 	})
 	return err
 }
@@ -134,7 +134,7 @@ func (p Point) forEachVolume(do func(Volume) error) error {
 	return calls.Wait()
 }
 
-// Delete deletes all snapshots that have the name of a restore point.
+// Delete deletes all snapshots that have the name of p.
 func (s *Store) Delete(ctx context.Context, p Point) error {
 	found, err := s.withSnapshots(ctx, p)
 	if err != nil {
@@ -161,7 +161,8 @@ func (s *Store) withSnapshots(ctx context.Context, p Point) (Point, error) {
 func (s *Store) deleteSnapshots(ctx context.Context, p Point, snapshots []snapshot) error {
 	for _, snap := range snapshots {
 		if snap.isOnSpare() && !p.hasRecord() {
-			continue // only earlier releases wrote no record, and they told the user that the provider would never touch their spares
+			// A restore point without a record is from an earlier release, which promised the user that the provider would never touch its spares.
+			continue
 		}
 		if err := s.Volumes.DeleteSnapshot(ctx, snap.location(), snap.storedOn, snap.snapshotName); err != nil {
 			return err

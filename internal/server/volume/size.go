@@ -24,6 +24,7 @@ const (
 
 // needsToGrow reports whether a volume is smaller than its configured size. It returns renderer.ErrShrinks if the volume is larger.
 func needsToGrow(want renderer.Volume, have *incus.StorageVolume) (bool, error) {
+	// Only a volume on a block device has block.filesystem. Without a size it is not unlimited, so the configured size could shrink it.
 	if hasDefaultSize := have.Config["size"] == "" && have.Config["block.filesystem"] != ""; hasDefaultSize {
 		if _, err := want.Grows(defaultBlockSize); err != nil {
 			return false, fmt.Errorf("%w. In this pool, a volume without size has %s", err, defaultBlockSize)
@@ -65,9 +66,9 @@ func (s *Set) CheckSizes(ctx context.Context) ([]inventory.Problem, error) {
 	return all, nil
 }
 
-// CheckSpace returns the warnings and errors about the downtime and the disk space that a recreate update needs to copy the replica's data. Data is
-// copied if a volume moves, or if its pool has the driver dir, whose snapshots are full copies. moves reports whether a volume changes its pool or
-// node.
+// CheckSpace returns the warnings and errors about the downtime and the disk space that are needed to copy the replica's data in a recreate update, which
+// stops the old instance first. Data is copied if a volume moves, or if its pool has the driver dir, whose snapshots are full copies. moves reports
+// whether a volume changes its pool or node.
 func (s *Set) CheckSpace(ctx context.Context, moves func(volume string) bool) []inventory.Problem {
 	var all []inventory.Problem
 	add := func(title, format string, args ...any) { // an empty title makes the problem an error
@@ -98,7 +99,7 @@ func (s *Set) CheckSpace(ctx context.Context, moves func(volume string) bool) []
 		if used < 0 { // unknown
 			continue
 		}
-		// Usage is only an estimate of the copy's size: drivers count snapshots and compression differently.
+		// For a move, a lack of space is only a warning: drivers count snapshots and compression differently, so the copy's size is an estimate.
 		const noSpaceTitle = "Not enough space"
 		getsDefaultSize := isMoving && cmp.Or(v.Want.Size, pool.Config["volume.size"]) == "" && pool.OnBlockDevices()
 		if getsDefaultSize && used > defaultBlockBytes {
@@ -137,7 +138,7 @@ func (s *Set) CheckNames(ctx context.Context, rename func(Volume) string) (tooLo
 			reachable := s.Node == "" || have.Node == "" || have.Node == s.Node
 			exists = exists || (have.Name == name && have.Pool == v.Pool && reachable)
 		}
-		if !exists {
+		if !exists { // a volume that already exists keeps working
 			tooLong = append(tooLong, fmt.Errorf("volume %q would be named %s, but Incus 6.16 and later allow only %d characters. "+
 				"Shorten the name of the App or of the volume by %d", v.Want.Name, name, MaxName, len(name)-MaxName))
 		}

@@ -16,6 +16,8 @@ import (
 
 // This file connects services directly to the user's home network (LAN). An Incus container can't share the network of the server, so a service with
 // network_mode: host gets a second interface, of type macvlan, with its own address on the LAN. So does a service on a macvlan network.
+//
+// A service's Keys hold a digest of each setting, by which a plan detects changes. Its NIC holds the settings of its interface on the stack's network.
 
 // HostNetwork holds the stack's argument host_network.
 type HostNetwork struct {
@@ -64,7 +66,7 @@ func (c *converter) readLAN() {
 	switch {
 	case len(networks) > 1:
 		c.reject(key, `it has several macvlan networks. Keep one, and add devices of type "nic" in overrides for the others`)
-	case c.UsesOverlay:
+	case c.UsesOverlay: // the stack has an OVN network instead of bridges
 		c.rejectIgnorable(key, key, "a stack on an overlay can't join the home network. Remove uplink")
 	case c.App.Replicas > 1:
 		c.reject(key, "several replicas can't have one address on the home network. Run one replica")
@@ -142,7 +144,7 @@ func (c *converter) addLANDevice(iface lanInterface, parent, vlan string) {
 
 	// Turn off IP forwarding, which the container would inherit from the server. It would open a path from the home network into the stack.
 	const forwards = "linux.sysctl.net.ipv4.ip_forward"
-	if c.App.Config[forwards] == "" && !mayBeVPN(c.config) {
+	if c.App.Config[forwards] == "" && !mayBeVPN(c.config) { // leave a configured value, and a possible VPN, alone
 		c.App.Config[forwards] = "0"
 	}
 }
@@ -158,9 +160,10 @@ func (c *converter) readMAC() {
 	}
 	if c.App.Container.Options.Network.LAN == nil {
 		written = cmp.Or(written, c.config.MacAddress)
-		delete(c.Keys, "mac_address")
+		delete(c.Keys, "mac_address") // set again below, but only if the address takes effect
 	}
-	// c.Keys holds the digests by which a plan detects changes. honours is false for stacks from before mac_address had an effect.
+	// Older releases ignored mac_address, and honours is false for their stacks, so that upgrading the provider replaces no instance. SwarmLevel is the
+	// compatibility level that added the key; it is named after another feature of the same release.
 	if mac := c.parseMAC(written); mac != "" && c.honours(SwarmLevel, c.config.Name, "mac_address") {
 		c.NIC["hwaddr"] = mac
 		c.Keys["mac_address"] = digest(mac, c.Keys["mac_address"])

@@ -65,7 +65,7 @@ func (r *reader) networksOf(name string) []string {
 	lacksNetworks := len(keys) == 0 && (config.NetworkMode == "" || config.NetworkMode == "host")
 	if lacksNetworks || slices.Contains(r.Overrides[name].Ignore, "networks") {
 		keys = nil
-		for _, other := range r.project.Services {
+		for _, other := range r.project.Services { // take its unshared networks, or its shared ones if it has no others
 			unshared := slices.DeleteFunc(bridged(other), r.isSharedNetwork)
 			if keys = append(keys, unshared...); len(unshared) == 0 {
 				keys = append(keys, bridged(other)...)
@@ -101,13 +101,15 @@ func (r *reader) allInternal(keys []string) bool {
 // namesOn returns the host names of a service on the network with the given key. It omits aliases that the service has only on other networks.
 func (r *reader) namesOn(s Service, key string) []string {
 	config := r.project.Services[s.Name]
+	// s.Containers has the further names that Docker would give the container, such as shop-web-1.
 	return slices.DeleteFunc(slices.Concat(s.Aliases, s.Containers), func(name string) bool {
 		isName := func(alias string) bool { return strings.EqualFold(alias, name) }
 		isAliasOn := func(key string) bool {
 			return config.Networks[key] != nil && slices.ContainsFunc(config.Networks[key].Aliases, isName)
 		}
 		isOnAllNetworks := isName(s.Name) || isName(config.ContainerName) || isName(config.Hostname)
-		return !isOnAllNetworks && !isAliasOn(key) && slices.ContainsFunc(slices.Collect(maps.Keys(config.Networks)), isAliasOn)
+		isAliasOnlyElsewhere := !isAliasOn(key) && slices.ContainsFunc(slices.Collect(maps.Keys(config.Networks)), isAliasOn)
+		return !isOnAllNetworks && isAliasOnlyElsewhere
 	})
 }
 
@@ -177,7 +179,7 @@ func (r *reader) groupByBridge(services []Service) (all []*bridge) {
 
 	main := max(0, slices.IndexFunc(all, func(b *bridge) bool { return b.gateway.IsValid() }))
 	all[0], all[main] = all[main], all[0]
-	if r.Subnet.IsValid() && r.Subnet.Masked() != all[0].gateway.Masked() {
+	if r.Subnet.IsValid() && r.Subnet.Masked() != all[0].gateway.Masked() { // the stack's argument `subnet` overrides the Compose files
 		all[0].gateway = r.Subnet
 	}
 	return all
@@ -191,15 +193,17 @@ func (r *reader) assignSegments(services []Service) {
 		for _, s := range b.services {
 			segment := Segment{Index: index, Gateway: b.gateway, Networks: map[string][]string{}, Internal: r.allInternal(b.networks)}
 			segment.Plain = r.allUnencrypted(b.networks)
+			// honours is false for a stack from a release that ignored this option. SwarmLevel is the compatibility level that added it.
 			if segment.Plain && r.honours(SwarmLevel, s.Name, "the network without encryption") {
 				s.Keys["encrypted"] = digest(false)
 			}
 
-			// Anything but the default layout gets a digest under segmentKey, and is impossible on an overlay, which is one network for all services.
+			// Anything but the default layout gets a digest under segmentKey. It is impossible on an overlay, a single OVN network for all services.
 			isCustomLayout := len(bridges) > 1 || segment.Internal || segment.Gateway.IsValid()
 			for _, key := range b.networks {
 				name := cmp.Or(r.project.Networks[key].Name, r.Name+"_"+key)
-				segment.Networks[name], isCustomLayout = r.namesOn(*s, key), isCustomLayout || name != r.Name+"_"+key
+				segment.Networks[name] = r.namesOn(*s, key)
+				isCustomLayout = isCustomLayout || name != r.Name+"_"+key // a custom name lets other stacks join
 				config := r.project.Services[s.Name].Networks[key]
 				if config == nil || config.Ipv4Address == "" {
 					continue
@@ -225,7 +229,8 @@ func (r *reader) assignSegments(services []Service) {
 	}
 }
 
-// clearSegment puts the service on the single default bridge that release 4a513180 gave every stack. It reports whether that changes the service.
+// clearSegment puts the service on the default bridge. It is for the stacks of the old release 4a513180, which had only that bridge, so that upgrading
+// the provider doesn't change their network. It reports whether the service would otherwise have had a custom layout.
 func (s *Service) clearSegment() bool {
 	changed := s.Keys[segmentKey] != ""
 	delete(s.Keys, segmentKey)

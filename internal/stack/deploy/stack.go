@@ -37,7 +37,7 @@ type Stack struct {
 
 	OnCluster       bool
 	FencedNodes     []string // the nodes on which the stack's instances get a fence
-	IsFormerPartial bool     // FormerLayout is incomplete, because it lacks the services on an abandoned or lost node
+	IsFormerPartial bool     // FormerLayout lacks the services on an offline node that the apply continues without
 }
 
 // Volumes returns the volumes of a stack, keyed by name. pools are the storage pools to search if the client can't list all pools.
@@ -45,18 +45,18 @@ func Volumes(ctx context.Context, e *rollout.Engine, stack string, pools []strin
 	return e.Volumes(pools).OfOwner(ctx, stack)
 }
 
-// The values for the last argument of connect.
+// The values for the argument deletesOthers of connect.
 const (
 	deleteOtherBridges = true
 	keepOtherBridges   = false
 )
 
-// connect creates and configures the bridges of a layout, and retries after temporary errors. If final is set, it deletes the stack's other bridges.
-func connect(ctx context.Context, e *rollout.Engine, n network.Network, l network.Layout, final bool) error {
-	return retry.WhileTemporary(ctx, e.Clock, func() error { return n.Connect(ctx, e.Incus, e.LockNetworks, l, final) })
+// connect creates and configures the bridges of a layout, and retries after temporary errors. If deletesOthers is set, it deletes the stack's other bridges.
+func connect(ctx context.Context, e *rollout.Engine, n network.Network, l network.Layout, deletesOthers bool) error {
+	return retry.WhileTemporary(ctx, e.Clock, func() error { return n.Connect(ctx, e.Incus, e.LockNetworks, l, deletesOthers) })
 }
 
-// hasAddresses reports whether the stack has fixed addresses before or after the apply.
+// hasAddresses reports whether the stack has fixed addresses before or after the apply. Only such a stack has links and fences.
 func (s Stack) hasAddresses() bool {
 	return slices.ContainsFunc(slices.Concat(s.Layout, s.FormerLayout), func(m network.Member) bool { return m.HasFixedAddress })
 }
@@ -94,6 +94,7 @@ func (s Stack) AfterMove(strategy plan.StackStrategy) Stack {
 		}
 		s.Services[n].Stack = strategy
 
+		// Replace the service's entry in FormerLayout with the one in Layout.
 		isOwn := func(m network.Member) bool { return m.App == want.App.Name }
 		s.FormerLayout = append(slices.DeleteFunc(slices.Clone(s.FormerLayout), isOwn), s.Layout[slices.IndexFunc(s.Layout, isOwn)])
 	}
@@ -140,11 +141,11 @@ func (s Stack) Finish(ctx context.Context, e *rollout.Engine, results []rollout.
 	defer stop()
 
 	var errs []error
-	pools := slices.Clone(s.Pools)
+	pools := slices.Clone(s.Pools) // extended below by the pools that the services mount
 	for n, result := range results {
 		pools = append(pools, result.App.MountedPools()...)
 		if want := s.Services[n]; applyErr == nil && len(want.ReplicaList()) == 0 {
-			_, err := e.Destroy(ctx, want.App.Name, result.App) // deletes the image of the removed service
+			_, err := e.Destroy(ctx, want.App.Name, result.App) // the rollout has deleted the instances of this removed service, but not its image
 			errs = append(errs, err)
 		}
 	}
@@ -185,7 +186,7 @@ func (s Stack) layoutAfter(results []rollout.Result, applyErr error) network.Lay
 // RecordNames tags the volumes of a stack with their Docker names, so that the stack can find them after it is renamed. named maps each Docker name to the
 // name of the Incus volume.
 func RecordNames(ctx context.Context, e *rollout.Engine, w rollout.Workload, named map[string]string) error {
-	past, err := e.ReadDataHistory(ctx, w)
+	past, err := e.ReadDataHistory(ctx, w) // only needed for its list of the stack's volumes
 	for dockerName, name := range named {
 		if at := slices.IndexFunc(past.Volumes, func(v volume.Stored) bool { return v.Name == name }); at >= 0 {
 			err = errors.Join(err, e.Volumes(nil).Tag(ctx, past.Volumes[at], map[string]string{app.KeyDockerName: dockerName}))

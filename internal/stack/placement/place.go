@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// LocalDataTie is the tie (see Service.Ties) of all services whose data is stored on a single node. They share that node, so that it holds everything that
-// belongs to a restore point or a backup.
+// LocalDataTie is the tie of all services whose data is stored on a single node. A tie is something local to a node that forces the services which use it
+// onto the same node. This one makes a single node hold everything that belongs to a restore point or a backup.
 const LocalDataTie = "local data"
 
 // Service holds the facts that determine on which nodes a service runs.
@@ -105,6 +105,7 @@ func (s Stack) Place() (Placement, error) {
 		}
 	}
 
+	// Even if no service has local data, choose a data node, because spread prefers it for the remaining replicas.
 	if preferred := s.preferredNodes(s.DataNode); p.DataNode == "" && len(preferred) > 0 {
 		p.DataNode = preferred[0].Name
 	}

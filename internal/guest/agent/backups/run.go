@@ -19,6 +19,9 @@ import (
 
 // This file implements a run: it finds the owners (stacks and Apps) that this agent is responsible for, backs up each of them, checks and prunes the
 // repository, and reports the outcome to ping_url.
+//
+// Each Incus node has its own agent. A "cluster" here is always a database cluster. Its backup is taken from a single member, so an agent leaves
+// ("delegates") it to the agent on that member's node.
 
 // workload describes what one backup contains: either a stack, or an App together with its upstream Apps, whose data is restored with it,
 // such as its database.
@@ -30,8 +33,8 @@ type workload struct {
 	maxPause  time.Duration    // how long the instances may be frozen
 	services  []incus.Instance // the instances of a stack
 
-	// These fields are set only for a database cluster, whose backup is taken from one member, the source.
-	sourceSpec *app.Source   // how to recognize a member that can be the source, and which volume has its data
+	// These fields are set only for a database cluster.
+	sourceSpec *app.Source   // how to recognize a member from which the backup can be taken, and which volume has its data
 	lastStatus backup.Status // the latest status, from the agent of any node
 }
 
@@ -56,7 +59,7 @@ func (p *Process) workloadsOf(self backup.Agent, project inventory.Project) map[
 			continue
 		}
 
-		// During an update, the members of a cluster may have different tags. If any tag has a Source, the App is treated as a cluster.
+		// A tag with a Source (see sourceSpec) marks a cluster. During an update, only some members may have one, and the others must not override it.
 		if all[raw.Config[app.KeyApp]].isCluster() && w.owner == "" {
 			continue
 		}
@@ -72,7 +75,7 @@ func (p *Process) workloadsOf(self backup.Agent, project inventory.Project) map[
 			w.apps = append([]string{w.owner}, app.RestoreUpstreams(raw.Config)...)
 		}
 
-		// The agent on the node with the data is responsible. Without data, it is the alphabetically last node with an instance, so all agents agree.
+		// The agent on the node with the data is responsible. Without data, the alphabetically last node with an instance is chosen, so all agents agree.
 		for _, name := range w.apps {
 			w.agentNode = cmp.Or(w.agentNode, p.dataNode(project.OfApp(name), w.Scope))
 		}
@@ -128,7 +131,7 @@ func (p *Process) runBackups(ctx context.Context, only []string, next time.Time)
 	}
 
 	p.delegateClusters(ctx, self, project, workloads)
-	if len(workloads) == 0 { // send no ping, because it would hide that the agent of another node has stopped pinging
+	if len(workloads) == 0 { // send no ping: all agents share one ping_url, so a ping from this idle one would hide that a busy one has stopped
 		return self.SetStatus(ctx, backup.WholeRun, backup.Status{Began: p.Clock.Now().UTC()})
 	}
 
@@ -152,7 +155,7 @@ func (p *Process) runBackups(ctx context.Context, only []string, next time.Time)
 	if err := errors.Join(ownerErr, runErr, p.recordEnd(ctx, self, backup.WholeRun, runStatus, runErr)); err != nil {
 		return err
 	}
-	return p.Machine.Remove(needsCleanupFile)
+	return p.Machine.Remove(needsCleanupFile) // recordStart has created this marker; after an error it stays, so that a cleanup follows
 }
 
 // backUpAndPrune backs up the workloads, and then checks and prunes the repository. ownerErr joins the failures of individual owners, and runErr
@@ -207,8 +210,8 @@ func (p *Process) reportRun(ctx context.Context, outcome error, isFullRun bool) 
 func (p *Process) allAgentsHealthy(ctx context.Context) bool {
 	self, project, err := p.readSelf(ctx)
 	agents, formatErr := backup.AgentsIn(project, p.restoreStore, p.Settings.Name)
-	for _, other := range agents {
-		if other.FailedCheck() != nil {
+	for _, other := range agents { // an error above makes the result false at the end
+		if other.FailedCheck() != nil { // its last check of the repository
 			return false
 		}
 		for owner := range p.workloadsOf(other, project) {
@@ -235,7 +238,8 @@ func (p *Process) backUpAll(ctx context.Context, self backup.Agent, workloads ma
 		status, err := p.recordStart(ctx, self, workloads[name])
 		if err = cmp.Or(err, abortErr); err == nil {
 			err = p.backUp(ctx, name, &status)
-			// If the cleanup fails, instances may still be frozen. End the run quickly, so that Serve can retry the cleanup.
+			// If the cleanup fails, instances may still be frozen. End the run quickly, so that Serve can retry the cleanup: abortErr skips the
+			// remaining owners, and an empty succeeded skips the check and the pruning of the repository.
 			if _, abortErr = p.cleanUp(context.WithoutCancel(ctx)); abortErr != nil {
 				succeeded, err = nil, errors.Join(err, abortErr)
 			}

@@ -53,16 +53,17 @@ func (s *scheduler) runDueStep(ctx context.Context) error {
 	case s.nextRun.IsZero(): // the agent has just started
 		return s.resume(ctx)
 	case s.now().Before(s.nextRun): // only a probe is due
-		s.maxWait = shortWait
+		s.maxWait = shortWait // give up soon if the repository is still offline
 		if err := s.WithRepository(ctx, func() error { return s.probeRepository(ctx) }); err != nil {
 			s.scheduleProbe()
 			return err
 		}
-		s.isCatchUp = true
-	case !s.isCatchUp: // a regular run is due
+		s.isCatchUp = true // the repository is back, so repeat the failed run now
+	case !s.isCatchUp: // a regular run is due; for a catch-up run, resume has already set scheduledFor
 		s.scheduledFor = s.nextRun
 	}
 
+	// A run reports an error if it lasts beyond the start of the following one.
 	following := s.cronSchedule.Next(s.now())
 	if s.isCatchUp {
 		following = noNextRun // a catch-up run may start just before a scheduled time, so overrunning that time is not an error
