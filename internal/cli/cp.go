@@ -106,7 +106,7 @@ func (c copyJob) run(ctx context.Context, on server) error {
 		return c.copy(ctx, source, files.Local())
 	}
 	return c.whileLocked(ctx, on, c.to, func(ctx context.Context, r replica) error {
-		if r.app.WasInterrupted() && !r.app.Halted() {
+		if r.app.WasInterrupted() && !r.app.Halted() { // halted means stopped on purpose, with running = false
 			return fmt.Errorf("nothing was copied: an update of %s is unfinished, and its rollback could undo the copy. Apply first", r.workloadName())
 		}
 		user, err := on.accountOf(ctx, r, r.processUser())
@@ -165,11 +165,11 @@ func (c copyJob) whileLocked(ctx context.Context, on server, target operand, use
 	owner := r.workloadName()
 	leases := *on.Engine.Leases
 	leases.Awaited = true // other runs wait for this copy instead of failing
-	leases.Wait = 0       // fail at once if an apply holds the lock
+	leases.Wait = 0       // fail at once if an apply holds the lock; a holder with Awaited, such as a backup, is still waited for
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 
-	// Every workload has an owner lock. An App outside a stack has a second lock, which is named after the App.
+	// Every workload (the "owner") has a lock, which is stored as a lease. An App outside a stack has a second lock, which is named after the App.
 	locks := []string{lease.OfOwner(owner)}
 	if isStandaloneApp := owner == r.Tags.App; isStandaloneApp {
 		locks = append(locks, owner)

@@ -69,6 +69,7 @@ func cutFlag(arguments []string, name string) (others []string, found bool) {
 func showPlan(cmd *cobra.Command, userArgs []string) error {
 	userArgs, isFull := cutFlag(userArgs, fullFlag)
 	others, asJSON := cutFlag(userArgs, jsonFlagName)
+	// This adds the arguments in TF_CLI_ARGS. If that variable can't be parsed, Terraform runs directly, and handles it by itself.
 	arguments, err := terraform.WithEnvArguments("plan", others)
 	onlyRefreshes := slices.ContainsFunc(arguments, func(word string) bool { return strings.Contains(word, "-refresh-only") })
 	hasNoShortForm := err != nil || onlyRefreshes || runsRemotely(cmd)
@@ -91,7 +92,7 @@ func showPlan(cmd *cobra.Command, userArgs []string) error {
 		return err
 	case asJSON:
 		err = printJSON(cmd.OutOrStdout(), saved.shortPlan)
-	case saved.lacksVariable():
+	case saved.lacksVariable(): // savePlan has turned off Terraform's prompts
 		return r.runToPromptForVariable("plan", userArgs)
 	default:
 		printPlan(cmd, saved)
@@ -99,7 +100,7 @@ func showPlan(cmd *cobra.Command, userArgs []string) error {
 	if err != nil {
 		return err
 	}
-	return exitCode(saved.exitStatus)
+	return exitCode(saved.exitStatus) // exit with the same status as Terraform
 }
 
 // runsRemotely reports whether HCP Terraform or a similar service executes the plans of the working directory.

@@ -125,8 +125,8 @@ func (all replicas) named(project, name string, services []string) (replicas, er
 	return found.where(func(r replica) bool { return len(services) == 0 || slices.Contains(services, r.service()) }), nil
 }
 
-// findReplica returns one replica of the App or service that words select: the one whose key is index or, if index is empty, the first that is running.
-// If none is running, it returns the first.
+// findReplica returns one replica of the App or service that words select: the one whose ordinalOrNode is index or, if index is empty, the first that is
+// running. If none is running, it returns the first.
 func (s server) findReplica(ctx context.Context, words []string, index string) (replica, error) {
 	found, err := s.findReplicas(ctx, words...)
 	if err != nil {

@@ -12,10 +12,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
+// This file holds the plan's checks about the safety of data. A "group" is the Apps that are updated together: the services of a stack, or a single App.
+// A restore point has snapshots of the group's volumes. A rollback restores them after a failed update, and the user can also "return" to an earlier
+// restore point (Plan.RestorePoint).
+
 // Check returns the errors and warnings that a Terraform plan shows about existing data, backups, drills (test restores of a backup) and rehearsals
 // (test starts of the new version on a copy of the data). apps holds the rollout plan of each App in the goal. Check changes nothing.
 func Check(ctx context.Context, e *rollout.Engine, goal Goal, apps []rollout.Planned) ([]inventory.Problem, error) {
-	buildProblems, err := checkBuildForData(ctx, e, goal)
+	buildProblems, err := checkBuildForData(ctx, e, goal) // whether the image fits the data that earlier instances have left
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +54,7 @@ func Check(ctx context.Context, e *rollout.Engine, goal Goal, apps []rollout.Pla
 			"have written to the new version. This includes the rollback of an earlier, unfinished apply. Remove the argument to keep that data"))
 	}
 
-	if errors.Is(err, inventory.ErrRefused) {
+	if errors.Is(err, inventory.ErrRefused) { // a refusal is a finding of the check, whereas any other error means that the check has failed
 		return append(problems, inventory.Problem{Err: err}), nil
 	}
 	return problems, err

@@ -15,7 +15,10 @@ import (
 )
 
 // This file contains the general phases of an apply, in the order in which they run. applyPhases in apply.go lists all phases, including those about
-// moves between nodes (move.go) and the history of the data (history.go).
+// moves between nodes (move.go) and the record of which image builds have run on the data (history.go).
+//
+// An operation applies either an App (o.App) or a stack (o.Stack); the other field is nil. apply.go also says which phases run only for a stack, so
+// these use o.Stack without a check.
 
 // sweepTemporaries deletes the temporary objects, such as sandboxes and helper containers, that a killed apply has left behind.
 func sweepTemporaries(ctx context.Context, o *operation) error {
@@ -43,7 +46,8 @@ func provideSharedStorage(ctx context.Context, o *operation) error {
 	return failureBeforeChange(o.owner(), "use its shared storage", err)
 }
 
-// restoreBackup restores the backup that the configuration asks for, if any, and adjusts the goal to the restored data.
+// restoreBackup restores the backup that the configuration asks for, if any. It then makes o.App or o.Stack use the image builds that wrote
+// the restored data, because a tag may point to a newer build by now.
 func restoreBackup(ctx context.Context, o *operation) error {
 	warnings, err := o.recoveryJob.RestoreData(ctx)
 	o.Warnings.Add(warnings...)
@@ -56,7 +60,8 @@ func restoreBackup(ctx context.Context, o *operation) error {
 		return nil
 	}
 
-	// If the stack expected a backup, recompute its work even if nothing was restored: volumes that got no backup still need their imports.
+	// If the stack expected a backup, recompute its work even if nothing was restored: volumes that got no backup must still be filled from
+	// existing data (see importData).
 	if !o.recoveryJob.Restored() && !o.Stack.AwaitsBackup() {
 		return nil
 	}
@@ -119,6 +124,7 @@ func rollOut(ctx context.Context, o *operation) (err error) {
 		wants = o.deployment.Services // unlike o.requests(), these have the addresses that connectNetwork has assigned
 	}
 
+	// The hooks run further phases: while the old version still serves, after it has stopped, and after the snapshots for a rollback have been saved.
 	o.Results, err = e.Roll(ctx, wants, rollout.Hooks{
 		Prepared: func(ctx context.Context, rehearsal []plan.Request) error {
 			o.toRehearse = rehearsal
@@ -219,8 +225,8 @@ func markSharedFolders(ctx context.Context, o *operation) (err error) {
 	return nil
 }
 
-// clearHaltedBackup removes the separate backup policy that the instances had while running = false kept them stopped. The rollout has now given them
-// the regular policy.
+// clearHaltedBackup removes the separate backup policy that instances have while they are halted, that is, kept stopped by the argument running = false.
+// The rollout has now given them the regular policy.
 func clearHaltedBackup(ctx context.Context, o *operation) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()

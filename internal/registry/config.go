@@ -44,7 +44,7 @@ type containerConfig struct {
 }
 
 // config downloads the manifest and the configuration of an image. If the reference names a multi-architecture index, the result has the digest of the
-// index, and the configuration of the image for the first architecture.
+// index, and the configuration of the image for the first of architectures.
 func (s *session) config(ctx context.Context, reference string, architectures []string) (*app.ImageConfig, error) {
 	var m manifest
 	digest, err := s.read(ctx, "manifests", reference, &m)
@@ -75,11 +75,12 @@ func (s *session) config(ctx context.Context, reference string, architectures []
 
 	config := toImageConfig(file.Config)
 	config.Digest = digest
-	if created, err := time.Parse(time.RFC3339, fmt.Sprint(file.Created)); err == nil {
+	if created, err := time.Parse(time.RFC3339, fmt.Sprint(file.Created)); err == nil { // an invalid date counts as unknown
 		config.Created = created.UTC()
 	}
 	for _, layer := range m.Layers {
 		config.Layers = append(config.Layers, layer.Digest)
+		// "Odd" means Docker's unofficial media type for zstd, as opposed to the one in the OCI standard.
 		config.HasOddZstd = config.HasOddZstd || layer.MediaType == "application/vnd.docker.image.rootfs.diff.tar.zstd"
 	}
 	return config, nil
@@ -100,7 +101,7 @@ func toImageConfig(c containerConfig) *app.ImageConfig {
 		if hasValue {
 			config.Env[name] = value
 		}
-		if !hasValue || strings.ContainsAny(variable, "\r\n") {
+		if !hasValue || strings.ContainsAny(variable, "\r\n") { // Docker accepts such an entry, but Incus rejects it
 			config.OddVariables = append(config.OddVariables, name)
 		}
 	}

@@ -14,6 +14,9 @@ import (
 // This file updates the replicas of one App in the strategy byReplica. It decides in which order, and how many at a time, the replicas run their
 // Forward steps: the steps up to the commit, which a rollback can still undo.
 //
+// "Forward" is the opposite of a rollback here, and has nothing to do with network forwards. To "take" steps means to run them: takeForward runs a
+// replica's remaining Forward steps, takeBefore stops before a given step, and takeAll also commits the replica.
+//
 // Of a replica, rep.Current is the instance from before the update and rep.next the one that serves afterwards. rep.next.Seen is the latter as last
 // read from Incus, or nil before the first read.
 
@@ -85,7 +88,7 @@ func (r *run) startStoppedOld(ctx context.Context) error {
 				return r.partwayFailure("add "+rep.next.Name+" to the endpoint", rep.next.Name, err)
 			}
 		}
-		if !rep.WasStopped() {
+		if !rep.WasStopped() { // true for an instance that is to be replaced, and was already stopped before any update
 			continue
 		}
 
@@ -139,6 +142,7 @@ func (r *run) continuePromoted() {
 		if !r.plan.Has(plan.Replace) || !isUpToDate || len(leftovers) == 0 {
 			continue
 		}
+		// The old instance keeps the phase Active until it is deleted. KeyCommitted marks the commit of a group, which must not be undone.
 		if old := leftovers[len(leftovers)-1]; old.Tags.Phase == app.Active && rep.Current.Config[app.KeyCommitted] == "" {
 			// The promoted instance becomes the replica's new instance, and the leftover its old one.
 			rep.next.Seen = rep.Current
@@ -147,7 +151,7 @@ func (r *run) continuePromoted() {
 			rep.Current = old
 			rep.planned.Current = old
 			rep.stage = promoted
-			rep.Steps.Back = r.plan.UndoSteps(old, plan.Serves)
+			rep.Steps.Back = r.plan.UndoSteps(old, plan.Serves) // the steps that return old to service
 		}
 	}
 }
@@ -171,7 +175,7 @@ func (r *run) addCandidates(ctx context.Context) error {
 }
 
 // checkStillRunning checks that the new instances of the replaced replicas still run, while a rollback to the old instances is still possible. The
-// replicas that were replaced first have not been monitored since their settle time ended.
+// replicas that were replaced first have not been monitored since the end of their settle time, the period of observation after a promotion.
 func (r *run) checkStillRunning(ctx context.Context) error {
 	if !slices.ContainsFunc(r.replicas, func(rep *replica) bool { return rep.Action == plan.Replace && rep.needsRollback() }) {
 		return nil
@@ -212,7 +216,7 @@ func (r *run) pointEndpointAtFirst(ctx context.Context) error {
 		return errors.New("no replica is running")
 	}
 	rep := r.replicas[at]
-	if rep.serving().AddressFor(r.want.Endpoint.ListenAddress) == "" {
+	if rep.serving().AddressFor(r.want.Endpoint.ListenAddress) == "" { // no suitable address is known yet, so read the instance again
 		if err := r.checker.Refresh(ctx, &rep.next); err != nil {
 			return err
 		}

@@ -46,7 +46,7 @@ func (r *run) awaitHealthy(ctx context.Context, rep *replica) error {
 	}
 
 	next, policy := &rep.next, r.want.Rollout
-	// Expect an Incus agent in the new instance, unless the old instance is running without one.
+	// Expect an Incus agent in the new instance if there is an old instance, unless that one is running without an agent.
 	next.NeedsAgent = rep.Current != nil && (rep.Current.Agent || !rep.Current.Running())
 	next.StartupTimeout = r.want.Start.Patience // how long the checks may fail before the first one passes
 	// If neither the user nor the image defines a health check, the gate checks a guessed port. It gives up on that port after r.guessFor, if set.
@@ -70,6 +70,7 @@ func (r *run) awaitHealthy(ctx context.Context, rep *replica) error {
 		r.warn("Boot not confirmed", "virtual machine %s is running, but no Incus agent responded, so the provider can't check whether its image "+
 			"has booted. Set the argument health to check this.", rep.Instance)
 	}
+	// BaselinePages has the old version's responses to HTTP requests. If any of them worked, the guessed port was not the only check.
 	if guessedPort := next.GivenUpPort; guessedPort != 0 && len(next.BaselinePages.Working()) == 0 {
 		r.warn("Port is unused", "%s doesn't listen on port %d, so it counts as healthy because it keeps running. "+
 			"A version that runs but doesn't work is not rolled back. Give it a health check.", rep.Instance, guessedPort)
@@ -96,13 +97,15 @@ func (r *run) startRetries(rep *replica) int {
 
 	old := rep.Current
 	isCluster := r.members != nil
+	// Incus doesn't restart the instance, and the request doesn't ask for another start either.
 	hasRestartsOff := !r.want.Start.Retry && r.site.Boot.Restart(rep.want.Spec) == "false"
-	startsWithoutData := old == nil && len(rep.point.Volumes)+len(rep.found.Volumes) == 0 // these would list the snapshots of existing data
+	// Existing data is snapshotted before the start, in rep.point or rep.found. So without such snapshots, the volumes are new.
+	startsWithoutData := old == nil && len(rep.point.Volumes)+len(rep.found.Volumes) == 0
 	oldNeededRetry := old != nil && old.Config[app.KeyRetried] != ""
 	switch {
 	case !r.image.IsOCI, isCluster, hasRestartsOff:
 		return 0
-	case r.want.Start.Tries > 0: // the data was taken from another instance, and the request sets the number of attempts
+	case r.want.Start.Tries > 0: // the data is a copy (from a backup, or for a rehearsal), and the request sets the number of attempts
 		return r.want.Start.Tries - 1
 	case startsWithoutData, oldNeededRetry:
 		return defaultRetries
@@ -113,6 +116,7 @@ func (r *run) startRetries(rep *replica) int {
 // checkMounts returns an error if the new instance doesn't see its volumes or files, for example because another mount hides them. gateErr is the
 // result of the health checks. If they have failed, a hidden volume or file may be the cause, so both errors are returned.
 func (r *run) checkMounts(ctx context.Context, rep *replica, gateErr error) error {
+	// A failure is diagnosed only if it is a verdict of the gate (GateError), and the instance has been read from Incus (Seen).
 	cannotDiagnose := gateErr != nil && (!errors.As(gateErr, new(health.GateError)) || rep.next.Seen == nil)
 	mayHaveExited := gateErr == nil && rep.next.App.Config[app.KeyExitPolicy] != "" // the tag allows the program to exit
 	if cannotDiagnose || mayHaveExited {
@@ -126,7 +130,7 @@ func (r *run) checkMounts(ctx context.Context, rep *replica, gateErr error) erro
 	switch {
 	case len(hidden) > 0:
 		return errors.Join(refusedError{mount.Join(hidden)}, gateErr)
-	case gateErr != nil || err == nil:
+	case gateErr != nil || err == nil: // the gate's own failure takes precedence over a failed search
 		return gateErr
 	case ctx.Err() != nil:
 		return retry.ExplainCancel(context.Cause(ctx))

@@ -16,16 +16,18 @@ import (
 // This file has the steps of an update in place, which changes a replica's existing instance instead of replacing it. The same steps start a stopped
 // instance. Here, rep.Current (the instance before the update) and rep.next (the instance after it) refer to the same instance.
 //
-// Spec.InPlace is the part of the rendered configuration that can change without a new instance. Its Binding holds the settings from which the
-// files with the addresses of upstreams (the Apps that this App depends on) are generated, and is empty if there are no upstreams.
+// Spec.InPlace is the part of the rendered configuration that can change without a new instance. The files of an App may contain the addresses of
+// its upstreams, the Apps that it depends on. Spec.InPlace.Binding then holds the settings from which these files are generated, and is empty otherwise.
+//
+// The steps record in rep.requested what they have attempted, so that a rollback knows what to undo.
 
 // resizeVolumes creates the replica's missing volumes, and grows the others to their configured size.
 func (r *run) resizeVolumes(ctx context.Context, rep *replica) error { return rep.volumes.Provide(ctx) }
 
-// restoreStableName gives an instance its permanent name if an earlier apply has left it with a temporary one. It stops the instance first, because
-// Incus can't rename a running instance.
+// restoreStableName gives an instance its stable name, which it keeps across updates, if an earlier apply has left it with a temporary one.
+// It stops the instance first, because Incus can't rename a running instance.
 func (r *run) restoreStableName(ctx context.Context, rep *replica) error {
-	if permanentName := rep.Instance; rep.next.Name == permanentName {
+	if stableName := rep.Instance; rep.next.Name == stableName {
 		return nil
 	}
 	if err := r.instances.Stop(ctx, rep.Current.Name, rep.Current.VM); err != nil {
@@ -78,8 +80,8 @@ func (r *run) configureUpstreams(ctx context.Context, rep *replica, a renderer.A
 	return err
 }
 
-// verifyReload checks that the instance stays healthy after a reload. It is skipped after a major upgrade, because the health check may need
-// standbys that don't exist yet.
+// verifyReload checks that the instance stays healthy after a reload. It is skipped while the upgrade of a database to a new major version is
+// unfinished, because only the primary has been upgraded, and the health check may need standbys that don't exist yet.
 func (r *run) verifyReload(ctx context.Context, rep *replica) error {
 	if !rep.requested.reload || r.seen.Upgraded() != nil {
 		return nil
@@ -113,7 +115,8 @@ func (r *run) startInPlace(ctx context.Context, rep *replica) error {
 		return nil
 	}
 
-	pushAfterStart := rep.hasUpstreams(rep.want) && rep.Current.Frozen() // a frozen instance can't reload files
+	// Files are normally written before the start. But writing the addresses of upstreams includes a reload, which a frozen instance can't do.
+	pushAfterStart := rep.hasUpstreams(rep.want) && rep.Current.Frozen()
 	if rep.needsReload() && !pushAfterStart {
 		if err := r.pushInPlace(ctx, rep); err != nil {
 			return err

@@ -18,9 +18,11 @@ import (
 
 // Package redundancy checks between applies whether an App has all its replicas and would survive the next fault. It works from tags on the
 // instances. This file computes those tags during a rollout, and turns the package's findings into warnings for a plan.
+//
+// In this file, "cluster" means an App whose replicas work together, such as PostgreSQL or etcd. Only fleet.Cluster means a cluster of Incus nodes.
 
 // layoutTag returns the value of app.KeyLayout, which lists the replicas that the App should have after this rollout. It is empty for an App that
-// has never had several replicas. It is also empty for a service, because its stack replaces the replicas of an offline node.
+// has never had several replicas. It is also empty for a Compose service, because its stack replaces the replicas of an offline node.
 func (r *run) layoutTag() string {
 	before := r.seen.Layout() // its Revision is 0 if no layout is stored
 	if r.want.App.IsService() || (before.Revision == 0 && len(r.want.ReplicaList()) < 2) {
@@ -28,7 +30,7 @@ func (r *run) layoutTag() string {
 	}
 
 	layout := app.Layout{Revision: before.Revision, Group: r.want.Group, Pinned: r.want.Replicas.PerNode || r.want.Node != ""}
-	layout.IsCluster = r.plan.Class.Peers()
+	layout.IsCluster = r.plan.Class.Peers() // the replicas replicate data among themselves
 	for _, replica := range r.want.ReplicaList() {
 		layout.Replicas = append(layout.Replicas, replica.Key)
 	}
@@ -38,19 +40,23 @@ func (r *run) layoutTag() string {
 		}
 	}
 
+	// An instance on an offline node keeps its old tag, so readers trust the layout with the highest revision.
 	if before.Revision == 0 || layout.Text() != before.Text() {
 		layout.Revision++
 	}
 	return layout.Text()
 }
 
-// checkTag returns the value of app.KeyCheck, which describes the health check of an instance that can't run the check itself. config is the
-// instance's configuration. The value is empty for the provider's own helper instances (agents, and the links that connect nodes to a network), for
-// an instance that checks itself, for a cluster, which is inspected as a whole, and for a service, whose check may contain a secret.
+// checkTag returns the value of app.KeyCheck, which describes an instance's health check so that it can be run from outside. config is the
+// instance's configuration. The value is empty for:
+//   - the provider's own helper instances: agents, and the links that connect nodes to a network;
+//   - an instance that checks itself;
+//   - a cluster, which is inspected as a whole;
+//   - a Compose service, whose check may contain a secret.
 func (r *run) checkTag(ctx context.Context, rep *replica, config map[string]string) string {
 	isHelper := app.IsAgent(config) || config[app.KeyLinkOf] != ""
 	checksItself := instance.IsWatched(config)
-	isCluster := r.plan.Class.AllowsRolling()
+	isCluster := r.plan.Class.AllowsRolling() // the classes of Peers, and also app.ScaleOut
 	if isHelper || checksItself || isCluster || r.want.App.IsService() {
 		return ""
 	}
@@ -105,10 +111,10 @@ var problemTitles = map[redundancy.Kind]string{
 	redundancy.AtRisk: "Cluster is at risk",
 }
 
-// MarkFaults marks each cluster member in seen that the next apply should rebuild, and returns warnings about the App's redundancy. Call
+// MarkFaults sets Fault on each cluster member in seen that the next apply should rebuild, and returns warnings about the App's redundancy. Call
 // MarkUnhealthy first.
 func (e *Engine) MarkFaults(ctx context.Context, seen inventory.App) (warnings app.Warnings) {
-	found := e.Redundancy().Confirm(ctx, seen)
+	found := e.Redundancy().Confirm(ctx, seen) // inspects the cluster, and looks again for a while if a member seems broken
 	found.MarkFaults(seen)
 
 	for _, p := range redundancy.Evaluate(seen, found) {

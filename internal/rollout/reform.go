@@ -29,15 +29,16 @@ func (r *run) findVolumesToClone(ctx context.Context) error {
 		return fmt.Errorf("restore point %q does not exist", r.plan.RestorePoint)
 	}
 
-	r.volumes.Seed(found.Target.Seeds())
-	r.undoPoint = found.UndoPointName // the name of the restore point that the old cluster becomes
+	r.volumes.Seed(found.Target.Seeds()) // the new members' volumes will be clones of these "seeds"
+	r.undoPoint = found.UndoPointName    // the name of the restore point that the old cluster becomes
 	return nil
 }
 
-// formNewCluster creates the new cluster next to the old one. Other applies and dependent Apps treat its members as candidates until writeCommitTag
-// has run.
+// formNewCluster creates the new cluster next to the old one. Other applies and dependent Apps treat its members as candidates, which may still
+// be discarded, until writeCommitTag has committed the return.
 func formNewCluster(r *run, ctx context.Context) error {
 	first := r.replicas[0]
+	// The new members are tagged with this ID, so that a single write can commit them all.
 	r.group.rolloutID = inventory.GroupTag(r.id, first.Instance, first.Generation)
 	return r.form(ctx)
 }
@@ -100,6 +101,7 @@ func (s *scope) replaceOldCluster(ctx context.Context, seen inventory.App, switc
 	old := slices.DeleteFunc(seen.Instances(), func(i *inventory.Instance) bool { return !isOld(i) })
 	next := slices.DeleteFunc(seen.Instances(), isOld)
 
+	// A single instance may hold the only record of a commit, so copy that record to the others before any instance is deleted.
 	if err := s.finishEarlierCommit(ctx, seen); err != nil {
 		return err
 	}
@@ -108,7 +110,7 @@ func (s *scope) replaceOldCluster(ctx context.Context, seen inventory.App, switc
 			return err
 		}
 	}
-	// Check this only after the switch, so that an offline node doesn't keep the database down.
+	// The remaining steps need all nodes. Check them only after the switch, so that an offline node doesn't keep the database down.
 	if err := checkReachable(seen); err != nil {
 		return err
 	}
@@ -172,7 +174,7 @@ func (s *scope) stopTogether(ctx context.Context, instances []*inventory.Instanc
 			if err := s.instances.Stop(ctx, i.Name, i.VM); err != nil {
 				return err
 			}
-			return s.router.CloseRelays(ctx, i)
+			return s.router.CloseRelays(ctx, i) // remove the proxy devices that were kept for the open connections
 		})
 	}
 	return stops.Wait()

@@ -7,7 +7,10 @@ import "github.com/homelabops/terraform-provider-homelabops/internal/server/plan
 // runs the phases.
 //
 // A restore point has the images and volume snapshots of the Apps at one moment. In a joint rollout, the old instances stop and then all new ones
-// start together. Request.RetainsData means that no new instance can write to any data.
+// start together. Its journal is a record of its progress, from which a later apply recovers after an interruption. Request.LeavesData means that the
+// update leaves the data untouched, because no new instance can write to it.
+//
+// A baseline records how the old version behaves, for comparison with the new one. "Pages" are the HTTP responses that are compared in this way.
 
 // preparation lists the stages that run before any strategy. The Apps keep running during these stages.
 var preparation = []stage[*run]{
@@ -74,7 +77,7 @@ var withoutData = strategy{
 	Back:   []stage[*rollback]{{revokeCommit, once}, {ifStopping(closePortsAgain), sequential}, {removeNew, reversed}, {resumeOld, upstreamsFirst}},
 }
 
-// majorUpgrade converts the data of one replica of a database, the writer, to a new major version. A new plan then covers the other replicas.
+// majorUpgrade converts the data of a database's primary replica (the writer) to a new major version. A new plan then covers the other replicas.
 var majorUpgrade = strategy{
 	Prepare: []stage[*run]{{beginUpgrade, once}},
 	Start:   []stage[*run]{{upgradeWriter, once}},
@@ -84,15 +87,15 @@ var majorUpgrade = strategy{
 	PlansAgain: true,
 }
 
-// reform restores a cluster to a restore point by forming a new cluster on that data, next to the old one. No client reaches the new cluster before
-// the commit.
+// reform ("form again") returns a database cluster to a restore point by forming a new cluster on that data, next to the old one. No client reaches the
+// new cluster before the commit.
 var reform = strategy{
 	Start:  []stage[*run]{{formNewCluster, once}, {writeCommitTag, once}},
 	Commit: []stage[*run]{{commitNewCluster, once}, {(*run).commit, once}},
 	Back:   []stage[*rollback]{{revokeCommit, once}, {removeNew, once}, {resumeOld, once}},
 }
 
-// strategyOf returns the strategy for the plans of a group.
+// strategyOf returns the strategy for the plans of a group. g.runs has one entry for each App.
 func strategyOf(g *group) strategy {
 	switch first := g.runs[0]; {
 	case first.plan.Strategy == plan.MajorUpgrade:

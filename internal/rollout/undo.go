@@ -15,6 +15,9 @@ import (
 
 // This file rolls back a single replica. The plan lists the rollback's steps (plan.Steps.Back), and backActions maps each step to a function in
 // undo_new.go or undo_old.go. A rollout can fail at any point, so each step has a condition that decides whether it is needed.
+//
+// The old instance is the replica's instance from before the update, and the new instance is the one that was to replace it. The new instance is a
+// "candidate" until it is promoted, that is, put into service. A "leftover" is an instance that an earlier, interrupted apply has left behind.
 
 // undo holds the state of one replica's rollback. It is used by a failed apply, by the apply that cleans up after an interrupted one, and by a
 // destroy. These differ only in how they find the new instance, and in what becomes of the old one.
@@ -23,15 +26,15 @@ type undo struct {
 	run            *run     // nil in a destroy
 	rep            *replica // nil in a destroy
 	task           plan.Task
-	oldDisposition plan.Disposition // what becomes of the old instance
+	oldDisposition plan.Disposition // what becomes of the old instance; plan.Serves returns it to service
 	todo           []plan.Step      // the remaining steps
 	volumeSet      *volume.Set      // the replica's volumes
-	foundDataPoint restore.Point    // snapshots of the existing data on which a replica's first instance started
+	foundDataPoint restore.Point    // if the replica had no old instance, but its volumes had data: the snapshots of that data
 
 	// The instances, as read from Incus.
 	old          *inventory.Instance // nil if the replica had none
 	new          *inventory.Instance // nil if it was never created, or is gone
-	isNewForeign bool                // the new instance belongs to another apply or App, and must be left alone
+	isNewForeign bool                // new is nil, and an instance of another apply or App has its place and must be left alone
 	isLeftover   bool                // the new instance was created by an earlier apply
 
 	// Facts that only this apply knows, because they can't be read from Incus.
@@ -64,7 +67,9 @@ var backActions = map[plan.Step]struct {
 	needed func(*undo) bool
 	do     func(*undo, context.Context) error
 }{
-	plan.Demote: { // needed after a promotion, or to mark volumes that were copied to another pool or node as a candidate's again
+	// Demote makes the new instance a candidate again after its promotion. It is also needed if the update has copied volumes to another pool or node
+	// (Moves), so that these copies are marked as belonging to a candidate again.
+	plan.Demote: {
 		func(u *undo) bool {
 			return u.new != nil && u.old != nil && (u.new.Promoted() || (u.oldDisposition == plan.Serves && u.volumeSet.Moves()))
 		}, (*undo).demote,
@@ -154,8 +159,8 @@ func (u *undo) runWhile(ctx context.Context, more func() bool) error {
 // the last rollback touches the old instance, and none does if this apply reuses another candidate. dispositionOf decides what becomes of the old
 // instance.
 func leftoverUndos(template undo, p plan.Plan, t plan.Task, dispositionOf func(candidate *inventory.Instance) plan.Disposition) []*undo {
-	// t.Discard has the leftover instances to delete, t.Candidate the leftover that this apply reuses, and t.Current the old instance. That instance is
-	// suspended if an update has stopped it and freed its volumes and addresses.
+	// t.Discard has the leftover instances to delete, t.Candidate the leftover that this apply reuses, and t.Current the old instance. The old instance
+	// is suspended if an update has stopped it and freed its volumes and addresses.
 	candidates := slices.DeleteFunc(slices.Clone(t.Discard), func(candidate *inventory.Instance) bool { return candidate.Tags.Phase != app.Candidate })
 	if len(candidates) == 0 && t.Current != nil && t.Current.Suspended && t.Candidate == nil {
 		candidates = append(candidates, nil) // the candidate is gone, but the suspended old instance still needs its rollback
@@ -173,7 +178,7 @@ func leftoverUndos(template undo, p plan.Plan, t plan.Task, dispositionOf func(c
 			one.task.Instance, one.foundDataPoint.Name = candidate.Name, candidate.Config[app.KeyFound]
 		}
 		if t.Candidate != nil || n < len(candidates)-1 {
-			one.todo = slices.DeleteFunc(one.todo, plan.Step.IsOld)
+			one.todo = slices.DeleteFunc(one.todo, plan.Step.IsOld) // drop the steps that act on the old instance
 		}
 		all = append(all, &one)
 	}
@@ -197,10 +202,10 @@ func (u *undo) findInstances(seen inventory.App) error {
 	// Each replacement increments a replica's generation; rep.Generation is that of the new instance. app.KeyRun names the apply that created an instance.
 	u.isNewForeign = seen.Taken[rep.next.Name] // an unrelated instance has the new instance's name
 	for _, i := range seen.Instances() {
-		adopted := rep.Candidate != nil && i.Config[app.KeyRun] == rep.Candidate.Config[app.KeyRun]
+		isReusedLeftover := rep.Candidate != nil && i.Config[app.KeyRun] == rep.Candidate.Config[app.KeyRun]
 		switch {
 		case i.Tags.Replica != rep.Replica.Key: // skip other replicas
-		case i.Tags.Generation == rep.Generation && (i.Config[app.KeyRun] == rep.next.CreatedByRun || adopted):
+		case i.Tags.Generation == rep.Generation && (i.Config[app.KeyRun] == rep.next.CreatedByRun || isReusedLeftover):
 			u.new = i
 		case i.Tags.Generation >= rep.Generation: // another apply has created it
 			u.isNewForeign = true

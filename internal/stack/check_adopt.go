@@ -23,6 +23,9 @@ import (
 // This file protects services from stale data in adopted folders. Adopting a folder of the server (argument adopt_folders) copies it into a volume,
 // which the services mount from then on. The original folder stays on the server but receives no more writes, so anything that mounts or copies it
 // later would get outdated data.
+//
+// An app.FolderUse says that an owner (a stack or an App) mounts a folder of the server or, if Adopted is set, adopts it. For a volume of the stack,
+// v.Common.Folder is the folder that it has adopted, if any.
 
 // staleFolderText is appended to the warning that announces an adoption.
 const staleFolderText = "The folder gets no new data from then on, which matters to your own backups and shares of it. " +
@@ -154,9 +157,10 @@ func (d deployed) isStale(use app.FolderUse, stored volume.Stored) bool {
 	}
 
 	folder, owner := stored.Config[app.KeyAdopted], stored.Config[app.KeyStack]
-	if !use.Adopted {
+	if !use.Adopted { // a plain mount is stale if it is the adopted folder or a part of it
 		return app.PathIsWithin(use.Path, folder)
 	}
+	// A new adoption would copy stale data from any overlapping folder. The exception is a stack that adopts the same folder again, and so gets its volume.
 	getsThatVolume := owner == use.Owner && use.Path == folder
 	return app.PathsOverlap(use.Path, folder) && !getsThatVolume
 }
@@ -207,6 +211,7 @@ func findModifiedFile(ctx context.Context, server *incus.Client, i *inventory.In
 		return ""
 	}
 
+	// The server's folders can be read only through an instance, so the instance also mounts the original folder, at app.AdoptedPath.
 	file, _ := server.FindLaterFile(ctx, incus.FileTree{Instance: i.Name}, app.AdoptedPath(m.Volume), time.Unix(seconds, 0))
 	return file
 }

@@ -16,14 +16,17 @@ import (
 // This file checks whether a remount would cut a service off from its data. A remount is a path in the container whose storage differs before (from)
 // and after (to) the change. The checker describes each remount to package dataloss, which decides whether to accept it, warn or reject it.
 // check_mounts_text.go turns that verdict into a message.
+//
+// m.from and m.to are locations. The field folder of a location is its path within its storage: a volume, a network share, or the server's file system.
+// Shared storage is storage that all nodes can reach, in which each of the stack's volumes is a folder.
 
 // mountChecker looks for data that the services would no longer see with their new mounts.
 type mountChecker struct {
-	facts   facts
-	imports []deploy.Import
+	facts   facts           // the change, and the stack as it is on the server
+	imports []deploy.Import // the planned copies of existing data into new volumes
 	files   fileReader
 
-	findings *findings
+	findings *findings // collects the warnings
 }
 
 func (c mountChecker) checkRemounts(ctx context.Context, remounts []remount) error {
@@ -41,14 +44,14 @@ func (c mountChecker) checkRemount(ctx context.Context, m remount) error {
 		From: m.from.kind(), To: m.to.kind(), WasReadOnly: m.from.volume.ReadOnly, Import: c.importOf(m), Target: c.facts.deployed.targetOf(m),
 	}
 	if m.to.inStackVolume() && change.Import == dataloss.NoImport {
-		// An earlier release mounted a path with ~ from the server. Such a path is now a volume, which would start empty.
+		// An earlier release treated a mount source that begins with ~ as a folder of the server. It is now a volume, which would start empty.
 		if err := c.facts.builder.checkTilde(m.service, m.oldApp, m.to.volume); err != nil {
 			return err
 		}
 	}
 
-	// Reading files needs requests to the server, so dataloss.Resolve calls these readers only when it needs their result. oldFile is an example of
-	// the old data, for error messages.
+	// Reading files needs requests to the server, so dataloss.Resolve calls these readers only when it needs their result. They tell whether the
+	// old location has data, whether the new one has, and whether the old data has been copied there already. oldFile is an example of the old data.
 	var oldFile string
 	verdict, err := dataloss.Resolve(change, dataloss.Readers{
 		Old: func() (_ dataloss.Content, err error) {
@@ -79,7 +82,7 @@ func contentOf(file string, err error) (dataloss.Content, error) {
 // kind classifies the location for package dataloss.
 func (l location) kind() dataloss.Kind {
 	switch {
-	case l.folder == "":
+	case l.folder == "": // nothing is mounted at the path
 		return dataloss.RootDisk
 	case l.inSharedStorage:
 		return dataloss.Shared
@@ -90,7 +93,7 @@ func (l location) kind() dataloss.Kind {
 	case l.networkShare != "":
 		return dataloss.Share
 	}
-	return dataloss.External
+	return dataloss.External // a volume that the user manages
 }
 
 // importOf reports whether an import (import_from) fills the new volume of m, and whether it puts the old data at the path where the service expects it.
@@ -110,11 +113,12 @@ func (c mountChecker) importOf(m remount) dataloss.Import {
 }
 
 // targetOf classifies the new mount of m by whether it may hold stale data. For example, if a service switches from a folder or a network share to an
-// existing volume that no service mounts, that volume counts as outdated.
+// existing volume that no service mounts, that volume counts as outdated. The result dataloss.InUse only means that nothing suggests stale data, so it
+// also covers a volume that doesn't exist yet.
 func (d deployed) targetOf(m remount) dataloss.Target {
 	staleFolder := d.volumes[m.from.storageName()].Config[keyLeftShared] // the folder in shared storage that the old volume has replaced
 	stored, exists := d.findVolume(m.to.storageName())
-	isPerReplicaVolume := d.volumes[stored.Name].Name == "" // p.volumes omits the per-replica volumes
+	isPerReplicaVolume := d.volumes[stored.Name].Name == "" // d.volumes omits the per-replica volumes
 
 	switch {
 	case m.to.inSharedStorage && app.PathIsWithin(m.to.sharedPath(), staleFolder): // the service returns to that folder
@@ -125,7 +129,7 @@ func (d deployed) targetOf(m remount) dataloss.Target {
 		return dataloss.Unused
 	case m.from.inStackVolume(), isPerReplicaVolume:
 		return dataloss.InUse
-	case d.isUnfinishedImport(stored):
+	case d.isUnfinishedImport(stored): // the volume has only what the import of a failed update has left
 		return dataloss.Unfinished
 	case !d.isMounted(stored.Name):
 		return dataloss.Outdated

@@ -15,7 +15,9 @@ import (
 
 // This file maps the volumes of the Compose files to Incus volumes, and applies their settings. An Incus volume is called STACK-KEY, where KEY is
 // normally the volume's key in the Compose file. As in Docker, however, a volume is identified by its `name`, so it keeps its Incus volume if the
-// user changes the key.
+// user changes the key. That name is called the "Docker name" here; it is in the field Named, and is STACK_KEY by default.
+//
+// In shared storage, which all nodes can reach, a Compose volume is a folder instead of an Incus volume. The same rules choose the folder's name.
 
 // volumeKeys holds what is known about a stack's existing volumes, in order to find the Incus volume for a Compose volume.
 type volumeKeys struct {
@@ -54,7 +56,7 @@ func knownFolders(stack string, all Services) volumeKeys {
 // volumeOf returns the name of the Incus volume as which a folder in shared storage is treated.
 func (k volumeKeys) volumeOf(folder string) string { return k.stack + "-" + path.Base(folder) }
 
-// withFolders is like withUnmounted, for the folders in shared storage that the stack's history records.
+// withFolders is like withUnmounted, for the folders in shared storage. h is the stack's record of its data, which lists these folders.
 func (k volumeKeys) withFolders(h plan.History) volumeKeys {
 	kept := map[string]volume.Stored{}
 	for _, folder := range h.SharedPaths() {
@@ -96,7 +98,8 @@ func (k volumeKeys) incusKeyOf(v renderer.CommonVolume, project *compose.Project
 	}
 
 	name := k.byDockerName[v.Named]
-	if key, usual := strings.CutPrefix(v.Named, k.stack+"_"); name == "" && usual { // Docker's default name is STACK_KEY
+	// If no volume has recorded the Docker name, but it has the default form STACK_KEY, it refers to the volume with that key.
+	if key, hasDefaultForm := strings.CutPrefix(v.Named, k.stack+"_"); name == "" && hasDefaultForm {
 		name = k.stack + "-" + compose.VolumeKey(key)
 	}
 	if !k.exists[name] || k.keepsFormerVolume(v.Name(), name, project) {
@@ -106,14 +109,14 @@ func (k volumeKeys) incusKeyOf(v renderer.CommonVolume, project *compose.Project
 }
 
 // keepsFormerVolume reports whether a Compose volume must stay with the Incus volume for its key (own), although its `name` refers to another volume
-// (other). The provider at commit 4a513180 ignored `name`, so each volume from that time has its own data.
+// (other). An earlier release (4a513180) ignored `name` and created a volume for each key, so own may have data that other lacks.
 func (k volumeKeys) keepsFormerVolume(own, other string, project *compose.Project) bool {
 	isLegacyVolume := k.exists[own] && !slices.Contains(slices.Collect(maps.Values(k.byDockerName)), own) // exists without a Docker name
 	if !isLegacyVolume {
 		return false
 	}
 
-	// Don't switch if two keys would end up sharing one volume, or if an unmounted volume would replace one that is in use.
+	// Stay with own if two keys would end up sharing one volume, or if an unmounted volume would replace one that is in use.
 	return project.Mounts(other) || (k.isUnmounted[other] && !k.isUnmounted[own])
 }
 
@@ -138,9 +141,11 @@ func (b appBuilder) withVolumeSettings(v renderer.Volume) renderer.Volume {
 	return v
 }
 
-// dropCoveredImageVolumes removes those VOLUMEs of the image whose path the Compose files already mount by way of /var/run, which is a symbolic link to /run.
-// The first composeCount elements of a.Volumes come from the Compose files, and the rest from the image. Earlier releases did not detect this
-// overlap, so a volume that is already in use stays.
+// dropCoveredImageVolumes removes those VOLUMEs of the image below /var/run that the Compose files already mount. Such a duplicate is not obvious:
+// /var/run is a symbolic link, so the Compose mount's path has been rewritten to /run, and only a.WrittenPaths has the original path. Earlier releases
+// missed the duplicate and created the image's volume, so a volume that is already mounted stays.
+//
+// The first composeCount elements of a.Volumes come from the Compose files, and the rest from the image.
 func (b appBuilder) dropCoveredImageVolumes(a *renderer.App, composeCount int) {
 	imageVolumes := slices.DeleteFunc(slices.Clone(a.Volumes[composeCount:]), func(v renderer.Volume) bool {
 		if v.Common == nil || (b.volumeKeys.exists[v.Common.Name()] && !b.volumeKeys.isUnmounted[v.Common.Name()]) {

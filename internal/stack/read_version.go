@@ -18,13 +18,15 @@ import (
 )
 
 // This file holds the checks for database services that need to read from the server: whether a new image is compatible with the existing data, and
-// whether PostgreSQL may keep running while a restore point is taken.
+// whether PostgreSQL may keep running while a restore point is taken. A service that keeps running is only frozen (paused) during the snapshots.
+//
+// s.existing is the service according to Terraform's state, or nil if it is new. r.deployed is the stack as it is on the server.
 
 // initFork matches the file from which PostgreSQL resets an unlogged table after an unclean shutdown. Only unlogged relations have one.
 var initFork = regexp.MustCompile(`/\d+/\d+_init$`)
 
 // withUnloggedStopped returns a copy of the change in which PostgreSQL services with unlogged tables are stopped instead of frozen, because restoring
-// a snapshot of a frozen server would empty those tables. This affects no value in Terraform's plan.
+// a snapshot of a frozen server counts as an unclean shutdown, which empties those tables. This affects no value in Terraform's plan.
 func (r reader) withUnloggedStopped(ctx context.Context) Change {
 	c := r.change
 	if c.Strategy.Kind != plan.StackRecreate {
@@ -34,7 +36,7 @@ func (r reader) withUnloggedStopped(ctx context.Context) Change {
 	c.Services = mapSlice(c.Services, func(s ServiceChange) ServiceChange {
 		if s.Want.KeepsRunning && r.mayHaveUnloggedTables(ctx, s) {
 			s.Want.KeepsRunning = false
-			s.Want.StaysOpen = false
+			s.Want.StaysOpen = false // close its published ports too
 		}
 		return s
 	})
@@ -60,7 +62,7 @@ type database struct {
 // checkVersion returns an error if the service's database would start on data from an incompatible major version. The version of the data comes from
 // the service's current image or, for a newly mounted volume, from the volume's tag app.KeyDatabase.
 func (r reader) checkVersion(ctx context.Context, s ServiceChange, a renderer.App, image compose.Image) (d database, err error) {
-	if r.isProvenClient(ctx, s, image) {
+	if r.isProvenClient(ctx, s, image) { // the service uses a database image only as a client, and has no data
 		return d, nil
 	}
 
@@ -81,7 +83,7 @@ func (r reader) checkVersion(ctx context.Context, s ServiceChange, a renderer.Ap
 	}
 
 	for _, v := range a.Volumes {
-		if v.Common == nil || v.ReadOnly || image.Software == "" {
+		if v.Common == nil || v.ReadOnly || image.Software == "" { // no volume of the stack, not writable, or no database
 			continue
 		}
 		isNew := s.existing == nil || !slices.Contains(s.existing.Volumes, v.Common.Name())
@@ -93,14 +95,15 @@ func (r reader) checkVersion(ctx context.Context, s ServiceChange, a renderer.Ap
 	}
 
 	for _, data := range dataVersions {
-		// CheckUpgrade fails for another major version, unless its last argument accepts that version. So "" detects the change itself.
+		// CheckUpgrade fails for another major version, unless that is the version in its last argument. The first call accepts no version, and so
+		// detects any change of the major version. The second accepts the version that the user has set in the overrides.
 		d.changesMajorVersion = d.changesMajorVersion || data.CheckUpgrade(s.Name, image, "") != nil
 		err := data.CheckUpgrade(s.Name, image, r.change.Overrides[s.Name].Version)
 		switch {
 		case err == nil:
-		case r.change.usesRestorePoint():
+		case r.change.usesRestorePoint(): // the data returns to the restore point too, so its present version normally doesn't matter
 			return d, r.checkAdoptedSince(ctx, a, image)
-		case r.change.allowsUpgrade(s.Name, image.Database) && data.Precedes(image.Database):
+		case r.change.allowsUpgrade(s.Name, image.Database) && data.Precedes(image.Database): // upgrade_to is set, but doesn't cover this data
 			return d, fmt.Errorf("the data is from PostgreSQL %s, and an upgrade needs its instance. "+
 				"First apply with the old image, and then upgrade", data.Version)
 		default:
@@ -111,10 +114,11 @@ func (r reader) checkVersion(ctx context.Context, s ServiceChange, a renderer.Ap
 }
 
 // checkAdoptedSince is called if returning to a restore point changes the database's major version. It returns an error if the restore point is older
-// than the adoption of the data folder, because the image would then be restored without its data.
+// than the adoption of the data folder, when adopt_folders copied that folder of the server into a volume. Such a restore point has no snapshot
+// of the volume, so the old image would start on the present data.
 func (r reader) checkAdoptedSince(ctx context.Context, a renderer.App, image compose.Image) error {
 	at, _ := locationOf(a, dataFolders(a, image)[0])
-	if !at.inStackVolume() || at.volume.Common.Folder == "" {
+	if !at.inStackVolume() || at.volume.Common.Folder == "" { // the data is not in a volume that has replaced a folder
 		return nil
 	}
 

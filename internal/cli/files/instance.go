@@ -15,8 +15,8 @@ import (
 // cleanupGracePeriod is how long the connections stay open after a cancellation, so that a partial file can still be deleted.
 const cleanupGracePeriod = 10 * time.Second
 
-// Instance is the Side for an Incus instance. While an instance is stopped, Incus exposes only its root disk, so Instance then connects to the
-// mounted volumes directly.
+// Instance is an Incus instance as one Side of a copy: its source or its destination. While an instance is stopped, Incus exposes only its root disk, so
+// Instance then connects to the mounted volumes directly.
 type Instance struct {
 	instance *inventory.Instance
 	writer   *Owner // the user who runs the instance's software; nil if the instance is only read
@@ -47,7 +47,7 @@ func (i *Instance) Close() {
 // locateIn returns the storage behind a path in an instance. Network shares are not Incus devices, so they are read from the settings of the
 // launcher, the provider's wrapper around the main process, which mounts them when the instance starts.
 func locateIn(i *inventory.Instance, name string) location {
-	settings, _ := launcher.Parse(i.Config[launcher.Key])
+	settings, _ := launcher.Parse(i.Config[launcher.Key]) // without valid settings, there are no shares
 	var shares []string
 	for _, share := range settings.Shares {
 		shares = append(shares, share.Path)
@@ -57,7 +57,8 @@ func locateIn(i *inventory.Instance, name string) location {
 
 func (i *Instance) isStopped() bool { return i.instance.Status == incus.StatusStopped }
 
-// fileSystemOf implements Side. It connects to the instance or, if the instance is stopped, to the volume that holds the path.
+// fileSystemOf implements Side. It connects to the instance or, if the instance is stopped, to the volume that holds the path. It also
+// returns the path within the file system that it has connected to.
 func (i *Instance) fileSystemOf(name string) (fileSystem, string, error) {
 	wanted := incus.FileTree{Instance: i.instance.Name}
 	switch at := locateIn(i.instance, name); {
@@ -81,7 +82,7 @@ func (i *Instance) fileSystemOf(name string) (fileSystem, string, error) {
 	return remoteFS{i.trees[wanted]}, name, nil
 }
 
-// resolveLinks implements Side. It resolves the symbolic links in a path within the instance.
+// resolveLinks implements Side. It resolves the symbolic links in a path within the instance. A path that can't be read counts as no link.
 func (i *Instance) resolveLinks(name string) string {
 	return incus.ResolveLinks(name, func(name string) string {
 		d, inside, err := i.fileSystemOf(name)
@@ -93,6 +94,7 @@ func (i *Instance) resolveLinks(name string) string {
 	})
 }
 
+// softwareUser implements Side. It may be called only if the instance was opened with a writer.
 func (i *Instance) softwareUser() Owner { return *i.writer }
 
 // checkWritable implements Side. It returns an error if the path is on a read-only mount, or is itself a mount point that can't be replaced.

@@ -20,6 +20,9 @@ import (
 
 // This file searches a folder tree for Compose projects. It first collects every Compose file as a candidate, and then drops the candidates that are
 // not projects of their own: included files, variants such as compose.dev.yml, and files inside another project's data.
+//
+// A candidate has two lists of files: p.input.Files are those that it is started with (as with `docker compose -f`), and p.Files also has the files that
+// these include or extend. p.containers are the containers that Docker has created from it.
 
 // maxSearchDepth is the number of folder levels that are searched below the starting folder.
 const maxSearchDepth = 6
@@ -114,7 +117,7 @@ func (s *search) visit(ctx context.Context, folder string, levels int) {
 // readFolder adds the project that `docker compose` would start in a folder, and then a candidate for each other Compose file.
 func (s *search) readFolder(ctx context.Context, folder string, entries []fs.DirEntry) {
 	env := filepath.Join(folder, ".env")
-	if listed := compose.ListedFiles(env); len(listed) > 0 {
+	if listed := compose.ListedFiles(env); len(listed) > 0 { // the files in its variable COMPOSE_FILE
 		s.add(ctx, listed, env)
 	}
 
@@ -217,11 +220,11 @@ func isHuge(n *yaml.Node) bool {
 }
 
 // isPartOf reports whether p's first file merely belongs to the project other, which lists it, includes it, or extends its services. That is never so
-// if Docker has containers from the file, or if an extended file has a standard name such as compose.yaml.
+// if Docker has containers from the file, if p in turn reads the first file of other, or if the file is extended and has a standard name such as
+// compose.yaml.
 func (p *project) isPartOf(other *project) bool {
 	file := p.input.Files[0]
 
-	// input.Files are the files that a project is started with. Files adds those that they include or extend.
 	readsOther := slices.Contains(p.Files, other.input.Files[0])
 	if len(p.containers) > 0 || readsOther {
 		return false
@@ -239,9 +242,9 @@ func (s *search) reasonToSkip(p *project, earlier []*project) string {
 	}
 
 	for _, other := range s.candidates {
-		runs := len(other.containers) > 0
+		hasContainers := len(other.containers) > 0
 		isDefault := slices.Contains(earlier, other) && other.isFoundByDefault()
-		if (runs || isDefault) && p.isVariantOf(other) {
+		if (hasContainers || isDefault) && p.isVariantOf(other) {
 			return fmt.Sprintf("%s has the same services. If you use it, name the project's files in COMPOSE_FILE in its .env, and run this command again",
 				filepath.Base(other.input.Files[0]))
 		}

@@ -21,8 +21,11 @@ import (
 // All replicas on a node have a NAT rule for the port, but the kernel uses only the rule of the replica that started last. While that replica is not ready,
 // it forwards new connections to a sibling (another replica on the node). It rewrites only the destination, so the sibling still sees the client's address.
 // The sibling recognizes such a connection by the source MAC address of its packets, and routes the replies back through the forwarding replica.
+//
+// Every replica can have either role, so it installs the rules for both. Replicas learn each other's state from beacons, which are periodic broadcasts.
 
-// siblingTTL is how long the return path through a sibling is kept after its last beacon. A silent sibling may only be frozen for a backup.
+// siblingTTL is how long the return route through a sibling is kept after its last beacon. It is long, because a silent sibling may merely be frozen
+// for a backup.
 const siblingTTL = time.Hour
 
 var (
@@ -35,7 +38,7 @@ var (
 type handover struct {
 	rules          map[nftChain][][]byte // the encoded rules of each chain; nil until enableForwarding has run
 	hasReturnRoute map[netip.Addr]bool   // the siblings that have a return route
-	canTakeOver    bool                  // this replica can accept forwarded connections, because it has a return path through every sibling
+	canTakeOver    bool                  // this replica can accept forwarded connections, because it has a return route through every sibling
 	hasFailed      bool                  // an update has failed, so no more are tried
 }
 
@@ -48,7 +51,7 @@ func (h *handover) update(l netInterface, ports []launcher.Ports, ready bool, si
 
 	var target netip.Addr // the sibling to forward to; zero while this replica is ready, or no sibling is
 	for _, s := range siblings {
-		isAvailable := s.TakesOver && time.Since(s.receivedAt) < launcher.BeaconLife // according to its latest beacon (a status broadcast)
+		isAvailable := s.TakesOver && time.Since(s.receivedAt) < launcher.BeaconLife // its latest beacon says so, and is recent
 		if !ready && isAvailable {
 			target = s.Address
 		}
@@ -97,6 +100,7 @@ func forwardingRules(target netip.Addr, l netInterface, ports []launcher.Ports) 
 
 	numbers := map[string]byte{"tcp": unix.IPPROTO_TCP, "udp": unix.IPPROTO_UDP}
 	for _, p := range ports {
+		// Match the packets to this replica's address and ports, unless they come from the server (l.router) or from target itself.
 		rules = append(rules, slices.Concat(
 			loadDestination, equals(l.address.Addr().AsSlice()), loadSource, differs(l.router.AsSlice()), differs(target.AsSlice()),
 			loadProtocol, equals([]byte{numbers[p.Protocol]}),
@@ -108,7 +112,8 @@ func forwardingRules(target netip.Addr, l netInterface, ports []launcher.Ports) 
 
 // siblingMark returns the mark for the connections that a sibling has forwarded. It is also the number of the routing table for their replies.
 func siblingMark(s sibling) int {
-	// A fixed prefix, and the last two bytes of the sibling's address. The byte in between is left to the keep-alive resetters.
+	// A fixed prefix, and the last two bytes of the sibling's address. The byte in between (resetterBits) belongs to the rules in drain.go,
+	// which use the same connection mark to find and reset old keep-alive connections.
 	return 0x48<<24 | int(binary.BigEndian.Uint16(s.Address.AsSlice()[2:]))
 }
 
@@ -117,8 +122,8 @@ func (h *handover) routeRepliesBack(l netInterface, siblings []sibling) error {
 	var marking, routing [][]byte
 	for _, s := range siblings {
 		mark := siblingMark(s)
-		// Mark the connections that arrive from the sibling's MAC address, and copy that mark to their replies. Both rules leave out the bits of
-		// the mark that the keep-alive resetters (drain.go) use.
+		// Mark the connections that arrive from the sibling's MAC address, and copy that mark to their replies. The first rule preserves
+		// resetterBits, and the second ignores them; see siblingMark.
 		marking = append(marking, slices.Concat(loadSourceMAC, equals(s.macAddress[:]), loadConnMark, maskAndXor(resetterBits, mark), setConnMark))
 		routing = append(routing, slices.Concat(loadConnMark, maskAndXor(^resetterBits, 0), equals(nativeUint32(mark)), setPacketMark))
 

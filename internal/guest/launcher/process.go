@@ -70,8 +70,8 @@ func resolveAndRun(command []string, run func(path string, command []string) err
 	return nil
 }
 
-// setVariables sets the environment variables for the command, and hides the launcher's own settings from it. s.Derived lists the variables that neither
-// the image nor the user sets, and that the launcher therefore derives as Docker would.
+// setVariables sets the environment variables for the command, and hides the launcher's own settings from it. s.DerivedVars lists the variables that
+// neither the image nor the user sets, and that the launcher therefore derives as Docker would.
 func setVariables(s launcher.Settings, a *launcher.Account) error {
 	errs := []error{os.Unsetenv(launcher.Variable)}
 	if slices.Contains(s.DerivedVars, "HOME") {
@@ -116,9 +116,10 @@ const unmappedGID = 65534
 // switchUser sets the user and the groups of the process.
 func switchUser(a *launcher.Account) error {
 	for _, output := range []int{unix.Stdout, unix.Stderr} {
-		_ = unix.Fchown(output, a.UID, -1) // for software that opens /dev/stdout
+		_ = unix.Fchown(output, a.UID, -1) // best effort, so that software can still open /dev/stdout as that user
 	}
 	groups, _ := os.Getgroups() // the groups that LXC has set from lxc.init.groups
+	// Keep these groups, except for root's group and the unmapped ones, and add the groups of the account.
 	groups = slices.Concat(slices.DeleteFunc(groups, func(id int) bool { return id == 0 || id == unmappedGID }), a.Groups, []int{a.GID})
 	slices.Sort(groups)
 	return errors.Join(syscall.Setgroups(slices.Compact(groups)), syscall.Setgid(a.GID), syscall.Setuid(a.UID))

@@ -22,7 +22,7 @@ import (
 // Network is the desired state of a homelabops_network.
 type Network struct {
 	Engine *rollout.Engine
-	Want   network.ForApps
+	Want   network.ForApps // the settings; "ForApps" tells this kind of network from that of a stack
 	// IsNew is set if the resource is not in the Terraform state yet. Apply then adopts an existing network of the same name. Such a network may be left
 	// from a killed apply or a replacement, but it may also belong to another Terraform state, so Check warns about it.
 	IsNew bool
@@ -63,12 +63,13 @@ func (n Network) linkSet(state serverState) links.Set {
 		_, inTunnel := state.bridge.Addressed.Link.Nodes[p.Node.Name]
 		return !inTunnel
 	})
-	content := func(network.Addressed) link.Config { return link.Config{Addresses: state.bridge.Subnet.Pool()} }
-	return links.NewSet(n.Engine, links.Owner{Tag: n.owner(), Text: "network " + n.Want.Name}, state.project, placements, content)
+	// Every link gets the same settings: the addresses that Apps may have in the subnet.
+	linkConfig := func(network.Addressed) link.Config { return link.Config{Addresses: state.bridge.Subnet.Pool()} }
+	return links.NewSet(n.Engine, links.Owner{Tag: n.owner(), Text: "network " + n.Want.Name}, state.project, placements, linkConfig)
 }
 
-// shouldDeferLinkUpdate reports whether the links are left unchanged until an offline node returns, because that node would not learn the key of a new
-// link. The update is deferred only if every link on the online nodes runs with the right settings.
+// shouldDeferLinkUpdate reports whether the links are left unchanged until an offline node returns, because each new link has a new key for the
+// tunnel, which that node would not learn. The update is deferred only if every link on the online nodes runs with the right settings.
 func shouldDeferLinkUpdate(set links.Set) bool {
 	offlineLinks, onlineLinks := set.Offline, set.Online
 	return len(offlineLinks) > 0 && !slices.ContainsFunc(onlineLinks, func(p *links.Placement) bool { return !p.RunsAsWanted() })
@@ -77,7 +78,7 @@ func shouldDeferLinkUpdate(set links.Set) bool {
 // users returns the names of the instances and profiles that use the bridge, except for the network's own links.
 func (s serverState) users() (names []string) {
 	linkPrefix := app.LinkName(s.bridge.Name, "") + "-" // the name of a link without the name of its node
-	for _, text := range s.bridge.UsedBy {
+	for _, text := range s.bridge.UsedBy {              // Incus lists the users as URLs
 		at, err := url.Parse(text)
 		if err != nil {
 			continue
@@ -165,7 +166,7 @@ func (n Network) validate(ctx context.Context, state serverState) error {
 			"If it is yours, keep or import the resource, and change encrypted in an update", !state.bridge.IsUnencrypted, inventory.Joined(state.users())).Err
 	}
 
-	createsBridge := state.bridge == nil || n.changesSubnet(state)
+	createsBridge := state.bridge == nil || n.changesSubnet(state) // a new subnet needs a new bridge
 	if err := state.checkAllNodesOnline(); err != nil && (createsBridge || changesEncryption) {
 		return err
 	}
@@ -177,7 +178,7 @@ func (n Network) validate(ctx context.Context, state serverState) error {
 		return inventory.Refusal("its subnet can't change while these use it: %s. Keep subnet = %q, or move them to a new network",
 			inventory.Joined(state.users()), state.bridge.Subnet).Err
 	}
-	_, err := n.Want.ChooseSubnet(ctx, n.Engine.Incus)
+	_, err := n.Want.ChooseSubnet(ctx, n.Engine.Incus) // only to check that a subnet is available
 	return err
 }
 

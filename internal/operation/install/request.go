@@ -17,7 +17,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// This file builds the request with which the rollout engine deploys an agent.
+// This file builds the request with which the rollout engine deploys an agent: a container that runs one of the provider's own programs, for
+// backups, monitoring or the Docker socket. All kinds of agents use the types of package backup for their settings and secrets.
 
 func toJSON[T backup.Settings | backup.Secrets](value T) string {
 	encoded, _ := json.Marshal(value) // can't fail for strings and numbers
@@ -32,7 +33,7 @@ func (b Backup) request(p placement, secrets backup.Secrets) (plan.Request, erro
 
 	a := b.App
 	a.Description = "agent of backup " + b.Settings.Name
-	a.Config = map[string]string{app.KeyResumesPaused: "true"} // this agent thaws frozen instances whose pause has passed its deadline
+	a.Config = map[string]string{app.KeyResumesPaused: "true"} // the agent resumes instances that stay paused for a snapshot for too long
 	for _, name := range slices.Sorted(maps.Keys(b.Secrets)) {
 		if path.IsAbs(name) { // any other name is that of an environment variable
 			a.Files = append(a.Files, renderer.File{Path: name, Content: secretFileContent(b.Secrets[name]), Mode: 0o600, Secret: true})
@@ -43,8 +44,8 @@ func (b Backup) request(p placement, secrets backup.Secrets) (plan.Request, erro
 
 // hasUsedRepository reports whether the node's current agent is configured for the repository, which must therefore exist already.
 func (p placement) hasUsedRepository(repository string) bool {
-	served := p.activeAgents()
-	return len(served) > 0 && served[0].Settings.Repository == repository
+	active := p.activeAgents()
+	return len(active) > 0 && active[0].Settings.Repository == repository
 }
 
 // activeAgents returns the agents that have been promoted, leaving out the candidates of an interrupted update.
@@ -69,8 +70,8 @@ func (p placement) request(a renderer.App, programPath, settingsKey string, secr
 	a.Lifecycle = renderer.Lifecycle{StopTimeout: 30 * time.Second}
 
 	a.Config[settingsKey] = toJSON(secrets.Settings)
-	a.Config[inventory.BootKey] = "true"
-	if p.node != "" {
+	a.Config[inventory.BootKey] = "true" // start when the server boots
+	if p.node != "" {                    // in a cluster, the agent stays on its node
 		a.Config["cluster.evacuate"] = "stop"
 	}
 
@@ -80,6 +81,7 @@ func (p placement) request(a renderer.App, programPath, settingsKey string, secr
 	}
 	maps.Copy(devices, a.Devices)
 	a.Devices = devices
+	// Secret also keeps a file's content out of the hash of the configuration, so it is set for the program too.
 	a.Files = append(a.Files,
 		renderer.File{Path: programPath, Content: program.Content, Mode: 0o755, Secret: true},
 		renderer.File{Path: backup.SecretsFile, Content: toJSON(secrets), Mode: 0o600, Secret: true})

@@ -22,13 +22,17 @@ import (
 
 // DockerSocket is the desired state of a homelabops_docker_socket: a Unix socket on the server that emulates the Docker API, so that software such as a
 // reverse proxy can discover the services of stacks. Each node needs its own agent, because a service can reach only the files of its own node.
+//
+// An agent is the container that serves the API. Agents of all kinds are described by the types of package backup, so these types appear here although
+// no backup is involved.
 type DockerSocket struct {
 	Engine *rollout.Engine
 	Name   string
 	App    renderer.App // only the fields that the user configures
 }
 
-// read returns the project's instances, and the placement of the agent on each online node.
+// read returns the project's instances, and one placement for each online node: the desired settings of its agent, and the agent's
+// existing instances.
 func (d DockerSocket) read(ctx context.Context) (inventory.Project, []placement, error) {
 	project, err := inventory.ReadProject(ctx, d.Engine.Incus, inventory.NoStates)
 	if err != nil {
@@ -51,7 +55,7 @@ func (d DockerSocket) read(ctx context.Context) (inventory.Project, []placement,
 	return project, placements, err
 }
 
-// Check returns inventory.ErrRefused if the server can't run the agents.
+// Check returns inventory.ErrRefused if the server can't run the agents, or if checkHidden rejects the socket.
 func (d DockerSocket) Check(ctx context.Context) error {
 	project, placements, err := d.read(ctx)
 	return cmp.Or(err, checkAPIAccess(ctx, d.Engine, placements), d.checkHidden(project))
@@ -100,7 +104,7 @@ func isPermanent(raw incus.Instance) bool { return !temporary.IsInstance(raw.Nam
 // UnlistedStacks warns about stacks whose Docker labels are not stored on the server, because an earlier release of the provider applied them. The
 // socket can't list their services until their next apply has stored the labels.
 func (d DockerSocket) UnlistedStacks(ctx context.Context) app.Warnings {
-	project, _ := inventory.ReadProject(ctx, d.Engine.Incus, inventory.NoStates) // Check reports an error
+	project, _ := inventory.ReadProject(ctx, d.Engine.Incus, inventory.NoStates) // if this fails, Check reports the error
 	names := map[string]bool{}
 	for _, raw := range project.Instances {
 		_, hasListing := listing.Of(raw.Config) // the stored data from which the socket describes a service
@@ -140,8 +144,8 @@ func (d DockerSocket) Apply(ctx context.Context) (instances []string, warnings a
 	return locked.replace(ctx, placements, prepare, addAdvice)
 }
 
-// prepare registers a new certificate, and returns the request for a new agent. The agent has no network interface, and starts before the stacks when
-// the server boots.
+// prepare registers a new client certificate for the Incus API, and returns the request for a new agent. The agent has no network interface, and
+// starts before the stacks when the server boots.
 func (d DockerSocket) prepare(ctx context.Context, p placement) (plan.Request, error) {
 	secrets, err := issueCertificate(ctx, d.Engine, p.settings)
 	if err != nil {

@@ -116,11 +116,11 @@ func timeValue(at time.Time) types.String {
 	return types.StringValue(at.UTC().Format(time.RFC3339))
 }
 
-// readBackups reads the data source. Its information comes from the backup's agents, which are the instances that run restic.
+// readBackups reads the data source. Its information comes from the agents of the homelabops_backup, which are the instances that run restic.
 func readBackups(ctx context.Context, c *connection.Connection, config tfsdk.Config) (any, diag.Diagnostics) {
 	var m listModel
 	diags := config.Get(ctx, &m)
-	name := strings.TrimPrefix(m.Backup, c.Project+"/")
+	name := strings.TrimPrefix(m.Backup, c.Project+"/") // of the homelabops_backup resource; m.Name, in contrast, selects a workload
 	agents, err := backup.FindAgents(ctx, c.Engine.PointStore(), name)
 	if err != nil {
 		return nil, append(diags, c.Diagnose(ctx, fmt.Sprintf("read backup %q", name), err))
@@ -138,7 +138,7 @@ func readBackups(ctx context.Context, c *connection.Connection, config tfsdk.Con
 		}
 	}
 
-	items, err := backup.Coverage(ctx, c.Engine.PointStore(), name)
+	items, err := backup.Coverage(ctx, c.Engine.PointStore(), name) // each mounted volume or folder, and whether it is backed up
 	if err != nil {
 		return nil, append(diags, c.Diagnose(ctx, fmt.Sprintf("read the data of backup %q", name), err))
 	}

@@ -19,6 +19,9 @@ import (
 
 // TraefikConfig implements provider::homelabops::traefik_config, which converts the Traefik labels of Compose services into YAML for Traefik's file
 // provider. This file decodes the Terraform arguments; package traefik does the conversion.
+//
+// Package traefik returns ErrUnknownPort if it needs a port that the plan doesn't know yet. This file uses the same error for any unknown value, because
+// the effect is the same: the function's result is unknown until the apply.
 type TraefikConfig struct{}
 
 // NewTraefikConfig returns the traefik_config function.

@@ -123,7 +123,8 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 		"Defaults to the `ipam` of the files, or else to a free one.")
 	subnet.Validators = append([]validator.String{stringvalidator.ConflictsWith(path.MatchRoot("uplink"))}, subnet.Validators...)
 
-	// A stack has the rollout settings of a single instance. It always accepts downtime, and its services may have replicas to drain.
+	// Start from the rollout settings of a single instance. A stack always accepts downtime, so allow_downtime is removed. Its services may have
+	// replicas whose connections must drain, so drain_timeout is added.
 	const withReplicaSettings = false
 	rollout := argument.RolloutAttribute(withReplicaSettings).(schema.SingleNestedAttribute)
 	delete(rollout.Attributes, "allow_downtime")

@@ -114,8 +114,8 @@ func (r *Base) DiagnoseResult(ctx context.Context, name string, warnings app.War
 	return append(diags, outcome.Failure(ctx, r.Connection, subject, err))
 }
 
-// NotesFilter returns the filter that removes the one-time warnings which the user has already seen from a plan. A resource without a prior state gets all of
-// them again, even if it is a replacement and has inherited the private state of its predecessor.
+// NotesFilter returns the filter for a plan's "notes": warnings that are shown only once. It removes those that the user has seen. A resource without a
+// prior state gets all of them again, even if it is a replacement and has inherited the private state of its predecessor.
 func (r *Base) NotesFilter(req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) outcome.Notes {
 	// The filter reads the warnings that were shown from Before, and records those of this plan in After.
 	notes := outcome.Notes{After: resp.Private}
@@ -138,6 +138,7 @@ func (r *Base) DiagnoseProblems(name string, problems []inventory.Problem) (warn
 		// Upstream names an App that this one depends on and that is missing, Network a missing network, and Holder the App that now has an address which
 		// this one wants. Claims and Names record the other resources of this Terraform configuration.
 		switch {
+		// The first three cases are no problem, because the apply resolves them.
 		case p.Upstream != "" && r.Connection.Claims.Includes(p.Upstream): // the missing upstream is in this configuration, and is created first
 		case slices.Contains(r.Connection.Names.Wanted("network"), p.Network): // so is the missing network
 		case p.Holder != "" && r.Connection.Names.IsReplacedBy(p.Holder, name): // the App that has the address is destroyed first
@@ -150,7 +151,8 @@ func (r *Base) DiagnoseProblems(name string, problems []inventory.Problem) (warn
 			missing = append(missing, sentence.Of(p.Err))
 		case errors.Is(p.Err, inventory.ErrExists):
 			errs.AddAttributeError(path.Root("name"), "Name in use", fmt.Sprintf("%s %q: %s", r.Noun, name, text))
-		case p.OfReturn: // a restore is rejected; the user wants data back, so avoid outcome.Refusal, which later gets instructions for a destroy
+		case p.OfReturn: // a return to a restore point is rejected
+			// An outcome.Refusal would later be extended with instructions for destroying the resource, which don't suit a user who wants data back.
 			errs.AddError(outcome.RefusalTitle, fmt.Sprintf("%s %q: %s", r.Noun, name, text))
 		default:
 			errs.Append(outcome.Refusal("%s %q: %s", r.Noun, name, text))

@@ -16,7 +16,7 @@ import (
 
 // This file maintains the computed attribute on_destroy, which tells the user what a destroy would delete. A warning can't do that, because Terraform
 // doesn't ask the provider to plan the destroy that is part of a replacement. The description is therefore kept in the state, from where the plan shows
-// it.
+// it. A destroy deletes only the volumes that have the argument retain = false.
 
 const onDestroy = "on_destroy"
 
@@ -35,11 +35,13 @@ func OnDestroyAttribute() schema.Attribute {
 	}
 }
 
-// updateOnDestroy sets on_destroy in state. If the volumes can't be read, it keeps the previous value, if there is one.
+// updateOnDestroy sets on_destroy in state. If the volumes can't be read, it reports no error: it keeps the previous value or, if there is none, sets a
+// text that assumes the worst.
 func (r *Lifecycle) updateOnDestroy(ctx context.Context, name string, state *tfsdk.State) diag.Diagnostics {
 	former := stringAttribute(state.Raw, onDestroy)
 	if former == deletesNoVolume && attributesOf(state.Raw)["volumes"].IsNull() {
-		// Only an apply that adds volumes can change the value. If such an apply was killed, checkOnDestroy notices its volumes.
+		// The workload has no volumes, so skip the request. Only an apply that adds volumes can change the value.
+		// If such an apply was killed, checkOnDestroy notices its volumes.
 		return nil
 	}
 

@@ -23,8 +23,13 @@ import (
 // old name. The user decides about them with renamed_from: the old name moves the data to the new name, and "" starts without it. If there is data and
 // renamed_from is not set, the plan fails.
 //
-// A rollout.RenamingState describes what the server has under both names. A rename is due (IsDue) if the old name has data and the new name has no volumes.
-// A Succession is the record in private state that tells the plans and the destroy of one replacement about each other.
+// A rollout.RenamingState (onServer) describes what the server has under both names. A rename is due (IsDue) if the old name has something to move and the
+// new name has no volumes. Besides volumes, there may be a history to move: for data outside volumes, such as a folder of the server, the provider records
+// under the workload's name which image builds have run on that data.
+//
+// Terraform handles a replacement in separate calls: two plans, the destroy and the creation. They pass facts on in a Succession, a record in private state.
+//
+// r.Noun and r.noun are the kind of resource, such as "Stack" and "stack", for the beginning and the middle of a sentence.
 
 const renamedFrom = "renamed_from"
 
@@ -59,10 +64,10 @@ func (r *Base) warnOfPossibleRename(ctx context.Context, dropped, added []connec
 			if from.Kind != kind || to.Kind != kind {
 				continue
 			}
-			state, err := r.Connection.Reader.ReadRenaming(ctx, rollout.Renaming{From: from.Name, To: to.Name, IsStack: kind == "stack"})
-			hasSharedStorage := state.SharedFolder != ""
-			hasVolumes := len(state.ToRename) > 0 || hasSharedStorage
-			if err == nil && state.IsDue() && hasVolumes {
+			onServer, err := r.Connection.Reader.ReadRenaming(ctx, rollout.Renaming{From: from.Name, To: to.Name, IsStack: kind == "stack"})
+			hasSharedStorage := onServer.SharedFolder != ""
+			hasVolumes := len(onServer.ToRename) > 0 || hasSharedStorage
+			if err == nil && onServer.IsDue() && hasVolumes { // an error only costs this warning
 				diags.AddWarning("The new resource starts without data", fmt.Sprintf("This plan destroys %s %q, and creates %q with empty volumes. "+
 					"If that is its new name, set renamed_from = %[2]q, and add this block with both addresses:\n\n%[4]s",
 					r.noun, from.Name, to.Name, movedBlock))
@@ -103,14 +108,14 @@ func (r *Lifecycle) Plan(ctx context.Context, req resource.ModifyPlanRequest, re
 func (r *Lifecycle) planRenaming(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse, plan planFunc) {
 	succession := SuccessionIn(ctx, resp.Private)
 	renaming := r.newRenaming(cmp.Or(succession.FormerName, stringAttribute(req.Config.Raw, renamedFrom)), req.Config.Raw)
-	// The succession has the old name if the plan renames an existing resource, and the new name if the plan creates the resource.
+	// FormerName is set if the plan replaces an existing resource under another name, and NewName if the plan creates the resource. Both end in a creation.
 	isCreated := succession.FormerName != "" || succession.NewName != ""
 	hasOtherName := renaming.From != "" && renaming.From != renaming.To
 	if !isCreated || !hasOtherName {
 		return
 	}
 
-	state, err := r.Connection.Reader.ReadRenaming(ctx, renaming)
+	onServer, err := r.Connection.Reader.ReadRenaming(ctx, renaming)
 	if err != nil {
 		resp.Diagnostics.Append(r.Connection.Diagnose(ctx, fmt.Sprintf("find the data of %s %q", r.noun, renaming.From), err))
 		return
@@ -121,7 +126,7 @@ func (r *Lifecycle) planRenaming(ctx context.Context, req resource.ModifyPlanReq
 		startsEmpty: startsEmpty(req.Config.Raw),
 		isConfirmed: stringAttribute(req.Config.Raw, renamedFrom) == renaming.From,
 	}
-	takesData, diags := request.decide(r.Noun, renaming, state)
+	takesData, diags := request.decide(r.Noun, renaming, onServer)
 	resp.Diagnostics.Append(diags...)
 	if !takesData {
 		return
@@ -134,7 +139,7 @@ func (r *Lifecycle) planRenaming(ctx context.Context, req resource.ModifyPlanReq
 		return
 	}
 
-	if oldNameHasInstances := len(state.OldInstances) > 0; oldNameHasInstances {
+	if oldNameHasInstances := len(onServer.OldInstances) > 0; oldNameHasInstances {
 		resp.Diagnostics.Append(checkUnderOldName(ctx, renaming.From, req, *resp, plan)...)
 	}
 	succession.TakesOverData = true
@@ -148,27 +153,30 @@ type renameRequest struct {
 	isConfirmed bool // renamed_from is set to the old name
 }
 
-// decide reports whether the workload takes over the data of its old name. It returns warnings about data that stays behind, and an error if the rename is
-// blocked or would leave data behind without the user having asked for that.
-func (w renameRequest) decide(noun string, r rollout.Renaming, state rollout.RenamingState) (takesData bool, diags diag.Diagnostics) {
+// decide reports whether the workload takes over the data of its old name. If the old name has volumes to move, the cases are:
+//   - renamed_from is "": the workload starts empty, and a warning says that the old volumes are kept.
+//   - The new name has volumes of its own: nothing is moved. That is an error if the plan destroys the old workload.
+//   - renamed_from is the old name: the data is moved, unless whyNotRenamed finds an obstacle, which is an error.
+//   - renamed_from is anything else, or unset: an error, because the data would stay behind without the user having asked for that.
+func (w renameRequest) decide(noun string, r rollout.Renaming, onServer rollout.RenamingState) (takesData bool, diags diag.Diagnostics) {
 	const withoutData = "The renamed resource starts without data"
-	if len(state.NotRetained) > 0 && w.destroysOld { // the old name has volumes with retain = false
+	if len(onServer.NotRetained) > 0 && w.destroysOld { // the old name has volumes with retain = false
 		diags.AddWarning(withoutData, fmt.Sprintf("%s %q doesn't get %s, which the destroy deletes. "+
-			"To take that data along, first apply retain = true under the old name.", noun, r.To, inventory.Joined(state.NotRetained)))
+			"To take that data along, first apply retain = true under the old name.", noun, r.To, inventory.Joined(onServer.NotRetained)))
 	}
 	if w.startsEmpty {
-		if len(state.ToRename) > 0 {
+		if len(onServer.ToRename) > 0 {
 			diags.AddWarning(withoutData, fmt.Sprintf("%s %q doesn't get the volumes of %q, which are kept. "+
 				"To take them along, set renamed_from = %[3]q.", noun, r.To, r.From))
 		}
 		return false, diags
 	}
 
-	if why := whyNotRenamed(r, state, w.destroysOld, w.isConfirmed); why != "" {
+	if why := whyNotRenamed(r, onServer, w.destroysOld, w.isConfirmed); why != "" {
 		diags.Append(outcome.Refusal("%s %q: %s\n\nNothing was changed.", noun, r.To, why))
 		return false, diags
 	}
-	return state.IsDue() && w.isConfirmed, diags
+	return onServer.IsDue() && w.isConfirmed, diags
 }
 
 // startsEmpty reports whether a configuration has renamed_from = "", as opposed to leaving it unset.
@@ -178,23 +186,24 @@ func startsEmpty(config tftypes.Value) bool {
 }
 
 // whyNotRenamed returns why a workload can't get its new name, or "" if it can. destroysOld and isConfirmed have the same meaning as in renameRequest.
-func whyNotRenamed(r rollout.Renaming, state rollout.RenamingState, destroysOld, isConfirmed bool) string {
-	if state.SharedFolder != "" && destroysOld { // the old instances use a folder in shared storage
+func whyNotRenamed(r rollout.Renaming, onServer rollout.RenamingState, destroysOld, isConfirmed bool) string {
+	if onServer.SharedFolder != "" && destroysOld { // the old instances use a folder in shared storage
 		return fmt.Sprintf("its shared volumes are in %s, which has the old name. Destroy the stack, which keeps its data. "+
-			"Then rename that folder, and apply with renamed_from = %q.", state.SharedFolder, r.From)
+			"Then rename that folder, and apply with renamed_from = %q.", onServer.SharedFolder, r.From)
 	}
-	// Even without volumes, there may be a history to move: the list of the builds that have run on data outside volumes.
-	if takesHistory := isConfirmed && state.IsDue(); len(state.ToRename) == 0 && !takesHistory {
+	// Without volumes to move, no data can stay behind. The checks below are then needed only if the user has confirmed the rename and it still has work
+	// to do, such as moving the history (see the top of the file).
+	if takesHistory := isConfirmed && onServer.IsDue(); len(onServer.ToRename) == 0 && !takesHistory {
 		return ""
 	}
 
-	// Conflicting are volumes that already belong to the new name.
-	if len(state.Conflicting) > 0 && destroysOld {
-		rival := state.Conflicting[0]
+	// Conflicting lists the volumes that already belong to the new name.
+	if len(onServer.Conflicting) > 0 && destroysOld {
+		rival := onServer.Conflicting[0]
 		return fmt.Sprintf("it would start on the earlier data of this name, such as volume %s, and not on the data of %q. "+
 			"To use the earlier data, set renamed_from = \"\". Otherwise choose another name, or delete the earlier volumes.", rival.Name, r.From)
 	}
-	if len(state.Conflicting) > 0 { // renamed_from is left over from an earlier rename
+	if len(onServer.Conflicting) > 0 { // renamed_from is left over from an earlier rename
 		return ""
 	}
 
@@ -202,9 +211,9 @@ func whyNotRenamed(r rollout.Renaming, state rollout.RenamingState, destroysOld,
 	case !isConfirmed:
 		return fmt.Sprintf("it would start with empty volumes. To take the data of %q along, set renamed_from = %[1]q. "+
 			"To start without it, set renamed_from = \"\"; the old volumes are kept.", r.From)
-	case state.Obstacle != "":
-		return state.Obstacle + "."
-	case len(state.OldInstances) > 0 && !destroysOld: // instances still exist under the old name, and this plan doesn't destroy them first
+	case onServer.Obstacle != "":
+		return onServer.Obstacle + "."
+	case len(onServer.OldInstances) > 0 && !destroysOld: // instances still exist under the old name, and this plan doesn't destroy them first
 		return fmt.Sprintf("renamed_from is %q, which still runs. Remove create_before_destroy, and run `terraform untaint` if it is tainted. "+
 			"If the resource has a new label or key, add this block with both addresses:\n\n%s", r.From, movedBlock)
 	}
@@ -260,7 +269,7 @@ func withRenameWarning(failed, renamed diag.Diagnostics) (all diag.Diagnostics) 
 }
 
 // checkUnplannedName checks a rename just before the destroy of a tainted workload. Terraform plans the replacement of a tainted resource without its
-// prior state, so no plan has seen both names.
+// prior state, so no plan has seen both names. If the server can't be read, the check is skipped.
 func (r *Lifecycle) checkUnplannedName(ctx context.Context, s Succession, state tftypes.Value) (diags diag.Diagnostics) {
 	renaming := r.newRenaming(stringAttribute(state, "name"), state)
 	renaming.To = s.NewName
@@ -270,9 +279,9 @@ func (r *Lifecycle) checkUnplannedName(ctx context.Context, s Succession, state 
 		return nil
 	}
 
-	found, err := r.Connection.Engine.ReadRenaming(ctx, renaming)
+	onServer, err := r.Connection.Engine.ReadRenaming(ctx, renaming)
 	const destroysOld = true
-	if why := whyNotRenamed(renaming, found, destroysOld, s.TakesOverData); err == nil && why != "" {
+	if why := whyNotRenamed(renaming, onServer, destroysOld, s.TakesOverData); err == nil && why != "" {
 		diags.Append(outcome.Refusal("%s %q: %s\n\nNothing was changed.", r.Noun, s.NewName, why))
 	}
 	return diags

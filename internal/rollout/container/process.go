@@ -24,7 +24,7 @@ type imageProcess struct {
 	workDir        string
 	variables      map[string]string
 	user           launcher.Account
-	isComplete     bool     // all fields are known; otherwise at most command and signal are
+	isComplete     bool     // all fields are known; otherwise at most command and stopSignal are
 	staleVariables []string // names of the variables that are wrong in the server's copy of the image, if that copy has the settings of another image
 }
 
@@ -81,8 +81,9 @@ func (s *Setup) commandLine(spec renderer.Spec) []string {
 
 // stopSignal returns the signal that stops the container: the user's, else the App type's, else the image's, else SIGTERM.
 //
-// Without the launcher, LXC's init is usually process 1, and it kills all processes one second after SIGTERM or SIGPWR. If the default is one of these
-// signals, SIGINT is used instead.
+// Process 1 is normally the launcher, the provider's wrapper around the program. A container that can't use the launcher gets LXC's init instead, unless
+// its command is an init program itself. LXC's init kills all processes one second after SIGTERM or SIGPWR, which leaves no time for a clean shutdown.
+// In that case, SIGINT replaces these two signals, unless the user or the App type has chosen them.
 func (s *Setup) stopSignal(spec renderer.Spec) string {
 	defaultSignal := cmp.Or(lxc.Signal(s.imageProcess.stopSignal), "SIGTERM")
 	if s.whyNoLauncher(spec) != "" && !isInit(s.commandLine(spec)) && lxc.InitKillsAfter(defaultSignal) {

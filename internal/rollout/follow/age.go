@@ -9,7 +9,8 @@ import (
 )
 
 // This file implements min_age, which delays an update until the new build has existed for a minimum time. It works on the pending builds: those
-// that a tag has pointed to since the running build, oldest first. The time of the last refresh serves as the current time.
+// that a tag has pointed to since the running build, oldest first. The time of the last refresh (Tag.CheckedAt) serves as the current time.
+// A build's age counts from its AgeStart, which is its creation date or, if that date is not trusted, the time at which a refresh first saw it (FirstSeen).
 
 const timeLayout = "2006-01-02 15:04 UTC"
 
@@ -55,7 +56,8 @@ func (p Policy) newestEligible(t Tag, all map[string]Record) (Build, app.Warning
 func (t Tag) alignWithRelease(build PendingBuild, all map[string]Record) PendingBuild {
 	hasNewVersion := build.Version != t.Running.Version
 	for image, other := range all {
-		// Rebuilds of the running version can't be matched by version alone, so they must also have been found by the same refresh.
+		// Find the other image's counterpart of build. If build merely rebuilds the running version, several builds may have that version, so the
+		// counterpart must also have been found by the same refresh.
 		index := slices.IndexFunc(other.Pending, func(o PendingBuild) bool {
 			return o.Version == build.Version && (hasNewVersion || o.FirstSeen.Equal(build.FirstSeen))
 		})

@@ -20,6 +20,9 @@ import (
 
 // This file estimates the downtime of an update for the plan's output. The estimate is the sum of the times to stop the old instances, copy or
 // upgrade their data, start the new instances and pass the health gate. Earlier updates record their timings in instance tags.
+//
+// The "handover" is the time from the stop of an old instance to the start of its successor. The output calls it the time "to stop". An App's upstreams
+// are the Apps that it depends on.
 
 // Default timings, for steps that no earlier update has measured.
 const (
@@ -34,7 +37,7 @@ type Estimate struct {
 	Time   time.Duration
 	Policy plan.Policy // the rollout policy of the App with the longest HealthyDeadline
 
-	Clients Clients
+	Clients Clients // what clients experience during the downtime
 
 	knownSteps   []string // describes each step that Time includes, such as "2s to stop"
 	unknownSteps []string // describes each step of unknown duration, which Time leaves out
@@ -113,10 +116,11 @@ func Downtime(ctx context.Context, changes []PlannedChange) Estimate {
 		}
 
 		var own startupTime
-		if !c.Want.KeepsRunning {
+		if !c.Want.KeepsRunning { // otherwise the update doesn't stop the App
 			own = c.estimateStartup()
 		}
-		chain.software, chain.gate = chain.software+own.software, own.gate // an App doesn't wait for the health gates of its upstreams
+		// An App waits for the first passing check of its upstreams, but not for the rest of their health gates.
+		chain.software, chain.gate = chain.software+own.software, own.gate
 		startupByApp[c.Want.App.Name] = chain
 		if chain.total() > slowest.total() {
 			slowest = chain
@@ -148,6 +152,7 @@ func (s startupTime) total() time.Duration { return s.software + s.gate }
 // estimateStartup estimates the startup time of the App without its upstreams, from the times recorded on its current instances.
 func (c PlannedChange) estimateStartup() startupTime {
 	startup, replicas := startupTime{software: defaultLaunchTime}, 0
+	// A task is the plan for one replica. refreshed gives it the replica's instance (Current) as it is on the server now.
 	for _, t := range c.Plan.Tasks {
 		if t = c.refreshed(t); t.Action != plan.Remove {
 			replicas++
@@ -173,7 +178,7 @@ func (c PlannedChange) estimateStartup() startupTime {
 
 	// Replicas that were all stopped together start again in batches.
 	rounds := min(replicas, 1)
-	stopsAllReplicas := c.Plan.Joint || stopsWithOtherApps
+	stopsAllReplicas := c.Plan.Joint || stopsWithOtherApps // in a joint update, the old instances stop, and then the new ones start together
 	if parallel := max(c.Want.Rollout.Parallel(c.Want.Replicas, replicas), 1); stopsAllReplicas {
 		rounds = (replicas + parallel - 1) / parallel
 	}
@@ -208,7 +213,7 @@ func (c PlannedChange) addDataSteps(ctx context.Context, e *Estimate, hasMeasure
 		var bytes int64
 		for device, mounted := range t.Current.Mounts {
 			snapshotsAreCopies := fleet.Find(c.Site.Pools, mounted.Pool).Driver == "dir"
-			isMoved := t.MovesData(device)
+			isMoved := t.MovesData(device) // to another pool or node
 			switch {
 			case isMoved && c.Volumes.CanCopyAhead: // most of the data is copied while the old instance still serves
 				e.unknownSteps = append(e.unknownSteps, "to copy what changes during the first copy")
@@ -219,7 +224,7 @@ func (c PlannedChange) addDataSteps(ctx context.Context, e *Estimate, hasMeasure
 				}
 			case snapshotsAreCopies && !hasMeasuredHandover:
 				e.unknownSteps = append(e.unknownSteps, "to copy volume "+mounted.Volume+" into its snapshot")
-			case snapshotsAreCopies:
+			case snapshotsAreCopies: // the measured handover includes the copy, but at the volume's earlier size
 				e.unknownSteps = append(e.unknownSteps, "to copy what volume "+mounted.Volume+" has gained since the last update")
 			}
 		}

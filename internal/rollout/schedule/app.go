@@ -12,8 +12,8 @@ import (
 // This file lets the Apps of a concurrent stage wait for each other. Each App signals its progress through one-time events, on which the Apps that
 // depend on it block.
 //
-// A "loose" upstream is a dependency that may itself become healthy only once the dependent App runs. Waiting until it is ready could deadlock, so the
-// dependent App waits for it only briefly.
+// An App's upstreams are the Apps that it depends on. A "loose" upstream is one that may itself become healthy only once the dependent App runs. Waiting
+// until it is ready could deadlock, so the dependent App waits for it only briefly.
 
 // Needs describes the dependencies of an App, which determine when it may proceed.
 type Needs struct {
@@ -58,7 +58,7 @@ type progress struct {
 
 	looseUpstreams    []*progress
 	neighbours        []*progress            // the Apps of the group that this App doesn't wait for before it starts
-	uncheckedInstance atomic.Pointer[string] // name of an instance that has passed its gate without a real health check, if any
+	uncheckedInstance atomic.Pointer[string] // name of an instance that counts as healthy without a real health check, if any
 }
 
 func newProgress() *progress {
@@ -75,7 +75,8 @@ func (a *App) RecordReady() {
 // RecordExit records that the App's program has exited before it was healthy.
 func (a *App) RecordExit() { a.passedOrExited.fire() }
 
-// RecordUnchecked records that an instance has passed its gate only because it keeps running. Dependent Apps then wait for it to listen on a port.
+// RecordUnchecked records that an instance has no health check, and counts as healthy only because it keeps running. Dependent Apps then wait for
+// it to listen on a port.
 func (a *App) RecordUnchecked(instance string) { a.uncheckedInstance.Store(&instance) }
 
 // HasUnreadyLoose reports whether a loose upstream is not ready yet.
@@ -109,7 +110,8 @@ func (a *App) waitFor(ctx context.Context, e event, deadline time.Time) {
 	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	defer context.AfterFunc(e, stop)()
+	stopWatching := context.AfterFunc(e, stop) // the event ends the sleep early
+	defer stopWatching()
 	_ = a.Clock.Sleep(ctx, deadline.Sub(a.Clock.Now())) // the caller's next step reports a cancellation
 }
 
@@ -145,7 +147,7 @@ func (a *App) awaitUpstreams(ctx context.Context, group []*App) {
 	a.begun.fire()
 }
 
-// awaitListener waits until an upstream's instance listens on a port. An instance without a health check passes its gate before it can serve.
+// awaitListener waits until an upstream's instance listens on a port. An instance without a health check counts as healthy before it can serve.
 func (a *App) awaitListener(ctx context.Context, instance string, deadline time.Time) {
 	for a.Clock.Now().Before(deadline) {
 		if a.Listens(ctx, instance) || a.Clock.Sleep(ctx, retry.CheckInterval/2) != nil {
@@ -154,8 +156,8 @@ func (a *App) awaitListener(ctx context.Context, instance string, deadline time.
 	}
 }
 
-// awaitDependents waits until the Apps that depend on this App, in their new or their old configuration, are done. later holds the Apps that follow this
-// App in the group.
+// awaitDependents is for stages that run in reverse order, such as stopping. It waits until the Apps that depend on this App, in their new or their old
+// configuration, have finished the stage. later holds the Apps that follow this App in the group.
 func (a *App) awaitDependents(later []*App) {
 	for _, other := range later {
 		if slices.Contains(other.Upstreams, a.Name) || slices.Contains(other.OldUpstreams, a.Name) {

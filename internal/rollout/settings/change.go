@@ -20,13 +20,14 @@ type Target struct {
 	Want    plan.Rendered // the configuration to write: the same as Planned, or the previous configuration during a rollback
 	Planned plan.Rendered // the configuration that the plan asks for
 	Version string        // the new version tag; empty to keep the instance's tag
-	Boot    boot.Defaults
+	Boot    boot.Defaults // provides the keys that control how the instance starts and stops
 	Volumes []volume.Volume
 }
 
 // Put returns the request that updates the instance raw to the target. It preserves the settings that the provider doesn't manage.
 func (c Target) Put(raw *incus.Instance) incus.InstancePut {
 	// A spec has two sets of keys: spec.InPlace.Config can change on a running instance, and a change of spec.Config normally replaces the instance.
+	// SpecFor only adapts the setting for automatic restarts to this instance.
 	spec := inventory.SpecFor(c.Want.Spec, raw.Config)
 	put := raw.Put()
 	// If the provider has suspended the instance, that is, stopped it and changed settings to keep it stopped, Given returns the settings from before.
@@ -35,6 +36,7 @@ func (c Target) Put(raw *incus.Instance) incus.InstancePut {
 	// Remove the managed keys that the target no longer sets.
 	maps.DeleteFunc(put.Config, func(key, _ string) bool {
 		_, wanted := spec.InPlace.Config[key]
+		// These are the resource limits, and the tags about upstream Apps (the first two), published ports and backups.
 		isManaged := app.IsLimit(key) || key == app.KeyUses || key == app.KeyRestores || key == app.KeyPorts || key == app.KeyBackup
 		return !wanted && isManaged
 	})
@@ -47,8 +49,10 @@ func (c Target) Put(raw *incus.Instance) incus.InstancePut {
 			delete(put.Config, key)
 		}
 	}
+	// If the plan sets the key for automatic restarts, remove it first. An update writes it again below. In a rollback, the previous configuration may
+	// lack the key, and the instance must then return to the default.
 	if _, set := c.Planned.Spec.InPlace.Config[renderer.RestartKey]; set {
-		delete(put.Config, renderer.RestartKey) // so that a rollback returns to the default
+		delete(put.Config, renderer.RestartKey)
 	}
 
 	// Write the target's keys, and the tags with its hashes and version.
@@ -59,6 +63,7 @@ func (c Target) Put(raw *incus.Instance) incus.InstancePut {
 	}
 	maps.Copy(put.Config, spec.InPlace.Config)
 	delete(put.Config, app.KeySuspension) // the instance is no longer suspended
+	// Cold is the hash of the settings that need a new instance, and InPlace the hash of the others. A plan detects changes by them.
 	put.Config[app.KeySpec], put.Config[app.KeyInPlace] = c.Want.Cold, c.Want.InPlace
 	versionIsFromImage := raw.Config[app.KeyOwnVersion] != "" // no argument may change such a version
 	if c.Version != "" && !versionIsFromImage {
@@ -78,7 +83,7 @@ func (c Target) Put(raw *incus.Instance) incus.InstancePut {
 		delete(put.Devices, name) // a profile may provide this device now
 	}
 	devices := Devices(c.Planned.Spec, c.Volumes)
-	container.KeepWithoutIPv6(raw, put.Config, devices)
+	container.KeepWithoutIPv6(raw, put.Config, devices) // keeps ipv6.address = none on NICs, because removing it would interrupt the network
 	for name, device := range devices {
 		devices[name] = app.AdaptDeviceLike(raw.Devices[name], device) // keep what the provider has changed in the existing device, such as mapped owners
 	}

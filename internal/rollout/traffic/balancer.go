@@ -13,10 +13,13 @@ import (
 // balancerDelay is how long OVN may take to apply a change of a load balancer. Incus neither waits for that nor reports when it is done.
 const balancerDelay = 3 * time.Second
 
-// balancer implements the interface endpoint on an OVN network, as a load balancer over all running replicas. OVN itself skips the replicas that
-// fail its health check. In the embedded Endpoint, Want is the configured endpoint or nil, and Before is the App at the start of the apply.
+// balancer implements an App's endpoint, its stable address, on an OVN network: as a load balancer over all running replicas. OVN itself skips the
+// replicas that fail OVN's health check. In the embedded Endpoint, Want is the configured endpoint or nil, and Before is the App at the start of the apply.
 //
 // Several Apps can share a load balancer, so the methods edit only this App's rules ("ours"). A rule is a listen port with its targets (backends).
+//
+// The types of package inventory serve both load balancers and Incus's network forwards. In this file, a Listener is a whole load balancer, and a Forward
+// is the App's part of it.
 type balancer struct{ *Endpoint }
 
 // balancerAddress is one of the App's load balancers. If the listen address changes, the App has several during the rollout, because the former load
@@ -64,7 +67,7 @@ func (b balancer) editAll(
 		}
 
 		_, err := b.edit(ctx, lb.ListenerID, fmt.Sprintf("load balancer %s: %s", lb.Address, action), func(ours []inventory.Rule) []inventory.Rule {
-			if len(ours) == 0 && !create {
+			if len(ours) == 0 && !create { // the App has no part in this load balancer, and must not get one
 				return nil
 			}
 			return withDraining(ours, isRunning, func(ours []inventory.Rule) []inventory.Rule { return change(lb, ours) })
@@ -85,7 +88,8 @@ func (b balancer) runningTargets(ctx context.Context) (func(inventory.Target) bo
 	return isTargetOf(append(all, offlineInstances(a)...)...), err
 }
 
-// point replaces one backend (from) with another (to). If from is nil, it makes all running replicas the backends, and to represents its replica.
+// point replaces one backend (from) with another (to). If from is nil, it makes all running replicas the backends, and uses to in
+// place of the active instance of the same replica.
 func (b balancer) point(ctx context.Context, from, to *inventory.Instance) error {
 	if b.Want != nil {
 		if _, err := b.addressOf(to); err != nil { // it needs an address of the load balancer's IP version
@@ -149,7 +153,7 @@ func (b balancer) syncBackends(ctx context.Context, a inventory.App, preferred *
 	stays := isTargetOf(append(staying, offlineInstances(a)...)...)
 
 	b.mu.Lock()
-	create := preferred != nil && b.mayCreate(preferred)
+	create := preferred != nil && b.mayCreate(preferred) // a rollback must not create a load balancer that didn't exist before
 	b.mu.Unlock()
 
 	return b.editAll(ctx, "use all running replicas", create, serving, func(lb balancerAddress, ours []inventory.Rule) []inventory.Rule {
@@ -190,6 +194,7 @@ func (b balancer) rejoin(ctx context.Context, i *inventory.Instance) error {
 	})
 }
 
+// release removes one instance from the backends.
 func (b balancer) release(ctx context.Context, i *inventory.Instance) error {
 	return b.withdraw(ctx, []*inventory.Instance{i})
 }

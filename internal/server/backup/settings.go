@@ -40,9 +40,9 @@ type Settings struct {
 	Address          string         `json:"address"`           // address at which the Incus server listens
 	Server           string         `json:"server"`            // fingerprint of the server's certificate
 	Certificate      string         `json:"certificate"`       // fingerprint of the agent's client certificate
-	ProgramDigest    string         `json:"program,omitempty"` // digest of the agent's program; empty for an agent of release b3915cf7
+	ProgramDigest    string         `json:"program,omitempty"` // digest of the agent's program; empty for an agent of the earlier release b3915cf7
 	Check            Check          `json:"check,omitzero"`
-	SupportsClusters bool           `json:"clusters,omitempty"`     // the agent can back up a cluster from one member; an older agent would freeze all members
+	SupportsClusters bool           `json:"clusters,omitempty"`     // backs up a database cluster from one member; an older agent would freeze all
 	UploadLimit      uint64         `json:"upload_limit,omitempty"` // in KiB per second; 0 means unlimited
 }
 
@@ -52,7 +52,7 @@ type Check struct {
 	Percent int           `json:"percent"` // share of the repository's data that each check reads
 }
 
-// Secrets is the content of SecretsFile. The monitor, which is another kind of agent, uses the same format.
+// Secrets is the content of SecretsFile. The monitor, an agent that sends alerts about unhealthy workloads, uses the same format.
 type Secrets struct {
 	Settings    Settings          `json:"settings"`
 	Variables   map[string]string `json:"variables"` // environment variables
@@ -60,8 +60,8 @@ type Secrets struct {
 	PingURL     string            `json:"ping_url,omitempty"`
 	NotifyURL   string            `json:"notify_url,omitempty"` // only used by a monitor
 	NewURLs     []string          `json:"new_urls,omitempty"`   // names of a monitor's URL arguments that the previous monitor did not have
-	Certificate string            `json:"certificate"`
-	Key         string            `json:"key"`
+	Certificate string            `json:"certificate"`          // the agent's client certificate for the Incus API; Settings.Certificate is its fingerprint
+	Key         string            `json:"key"`                  // the private key of Certificate
 	MustExist   bool              `json:"must_exist,omitempty"` // a previous agent has used this repository, so it must exist already
 }
 

@@ -6,7 +6,7 @@
 // its tag: it is then updated whenever the tag points to a new build. An image is "pinned" if the caller requires a certain fingerprint.
 //
 // Most of the work is in the methods of lookup, which holds one request (the embedded Need), the clients (the embedded Finder), and the result so
-// far. So in these methods, s.Fingerprint and s.Digest are what the caller requires, and s.image has what was found.
+// far. So in these methods, s.PinnedFingerprint and s.PlannedDigest are what the caller requires, and s.image has what was found.
 package image
 
 import (
@@ -118,7 +118,7 @@ func (i Image) Tags() map[string]string {
 }
 
 // Get returns the image for new instances, and warnings about it. If the server doesn't have the image, the server downloads it.
-// Errors are of type *Error.
+// Errors are of type *Error. If the image is deleted right after its download, Get tries once more.
 func (f Finder) Get(ctx context.Context, req Need) (Image, app.Warnings, error) {
 	s, err := f.newLookup(ctx, req)
 	if err != nil {
@@ -252,9 +252,9 @@ func (s *lookup) completeImage(ctx context.Context, found *incus.Image) {
 	s.image.Architecture = found.Architecture
 	s.image.IsOCI = found.Properties["type"] == "oci"
 	s.readRegistry(ctx)
-	s.verifyConfigMatches()
+	s.verifyConfigMatches() // discards the registry's configuration if it belongs to another build than found
 	s.checkReuse(found)
-	// Refer to a pinned image by its digest, because the tag may have moved by the time GetAgain needs the source.
+	// Refer to a pinned image by its digest, because the tag may have moved by the time GetAgain has to download the image again.
 	isPinned, isConfiguredByTag := s.PinnedFingerprint != "", s.parsedName.Digest == "" && s.configuredSource.Alias != ""
 	if isPinned && s.image.Digest != "" && isConfiguredByTag {
 		s.image.Source.Alias = s.repository() + "@" + s.image.Digest
@@ -282,10 +282,13 @@ func (s *lookup) validate(ctx context.Context) *Error {
 // checkReuse detects that the server has reused an earlier download with the same layers in place of the requested image, so that its
 // copy may have the wrong command and variables. If the correct configuration is known, checkReuse sets Image.MayBeOtherBuild. Otherwise it can only record
 // a warning.
+//
+// Some releases of Incus compute the fingerprint from the layers alone (see identifiesByLayers). To them, two builds that differ only in their
+// configuration are the same image.
 func (s *lookup) checkReuse(found *incus.Image) {
 	downloadedAs := found.Properties["id"] // the name under which the server first downloaded the image
 	if s.image.Digest != "" && strings.HasSuffix(downloadedAs, "@"+s.image.Digest) {
-		return
+		return // it was downloaded as exactly this build
 	}
 
 	// If the registry could not be read, use the configuration that an existing instance has recorded.
@@ -308,7 +311,8 @@ func (s *lookup) checkReuse(found *incus.Image) {
 }
 
 // identifiesByLayers reports whether the server may give the same fingerprint to container images that differ only in their configuration.
-// Incus 6.19 to 7.5.1 do, except for Debian's 7.0.2-4. Neither change has an API extension, so unrelated extensions from the same builds stand in.
+// Incus 6.19 to 7.5.1 do, except for Debian's 7.0.2-4. No API extension announces the start or the end of this behaviour, so the
+// function tests for unrelated extensions that were added in the same builds.
 func identifiesByLayers(server *incus.Server) bool {
 	hashesLayers, alsoHashesDigest := server.HasExtension("storage_volume_full"), server.HasExtension("network_allocations_project")
 	return hashesLayers && !alsoHashesDigest

@@ -50,9 +50,12 @@ var plainName = regexp.MustCompile(`^[\w.-]+$`)
 //
 // In a cluster, a replica has a separate log volume on each node. Such a local volume would make the evacuation of the node fail, so it is only added
 // if an evacuation just stops the instance.
+//
+// The hooks are shell scripts that LXC runs on the server, as root; see hooks.go.
 func Attach(target site.Site, config map[string]string, devices map[string]map[string]string, version string) {
 	tags, _, _ := app.ParseTags(config)
 	v := Volume{rootPool(target, devices), app.LogVolume(tags.App, tags.Replica)}
+	// The hooks can't be used if raw.lxc already configures the console, or if the project's name would need quoting.
 	canUseHooks := !strings.Contains(config[renderer.RawLXCKey], "lxc.console.") && plainName.MatchString(target.Project)
 	staysOnNode := true
 	if target.Mode == fleet.Cluster {
@@ -71,6 +74,7 @@ func Attach(target site.Site, config map[string]string, devices map[string]map[s
 		project = target.Project
 	}
 
+	// size is the limit of the log file. It is generous if the container's watcher process keeps the file short, and small otherwise.
 	size := watchedSize
 	devices[app.LogDevice] = map[string]string{"type": "disk", "pool": v.Pool, "source": v.Name, "path": launcher.LogFolder}
 	if !mayRotate(target, config) {
@@ -78,13 +82,14 @@ func Attach(target site.Site, config map[string]string, devices map[string]map[s
 		devices[app.LogDevice]["readonly"] = "true"
 	}
 
-	// Insert the hooks after the first line, by which package renderer recognizes the value.
+	// Insert the hooks after the first line, which must stay first: package renderer recognizes the provider's raw.lxc by it.
 	first, rest, _ := strings.Cut(config[renderer.RawLXCKey], "\n")
 	config[renderer.RawLXCKey] = first + "\n" + hookLines(size, project+"_"+v.Name, tags.Generation, version) + "\n" + rest
 }
 
-// mayRotate reports whether an instance may write to its log volume, which the launcher's watcher process needs to keep the log short. A privileged
-// container may not, because its root user would own the folder in which the hooks work as root of the server.
+// mayRotate reports whether an instance keeps its own log short, and so gets write access to its log volume. That is the job of the watcher, a process of
+// the launcher (the provider's wrapper around the container's program). A privileged container never gets write access: its root user is the server's
+// root, and could replace the files that the hooks use.
 func mayRotate(target site.Site, config map[string]string) bool {
 	expanded, _ := target.Expand(renderer.Spec{Config: config})
 	settings, _ := launcher.Parse(config[launcher.Key])
@@ -114,7 +119,7 @@ func Provide(ctx context.Context, server Incus, post incus.InstancesPost) error 
 	switch {
 	case err == nil && (existing.Config[app.KeyLog] == "" || existing.Config[app.KeyApp] != owner):
 		return fmt.Errorf("%w: volume %s in pool %s has the name that the log needs. Rename that volume", inventory.ErrExists, v.Name, v.Pool)
-	case !errors.Is(err, incus.ErrNotFound):
+	case !errors.Is(err, incus.ErrNotFound): // the log volume exists (err is nil), or the request has failed
 		return err
 	}
 

@@ -2,6 +2,8 @@
 // Galera) would survive the next failure. The plan, `homelabops status` and the monitor all use this package, so that they agree.
 //
 // A Checker queries the instances and returns Findings. Evaluate turns those into a list of problems, without any I/O.
+//
+// A "cluster" and its "members" are the App and its replicas. The machines of the Incus cluster are called nodes.
 package redundancy
 
 import (
@@ -98,13 +100,13 @@ func missingReplicas(a inventory.App, layout app.Layout) (problems []Problem) {
 func outdatedReplicas(a inventory.App, layout app.Layout) (problems []Problem) {
 	for _, key := range a.Keys() {
 		r := a.Replicas[key]
-		if r.Active == nil || r.Offline != "" {
+		if r.Active == nil || r.Offline != "" { // it has no instance in service, or its node is still offline
 			continue
 		}
 
 		i := r.Active
 		p := Problem{Kind: Outdated, Subject: "update of " + i.Name, Instance: i.Name, Advice: runApply}
-		wasRemoved := layout.Revision > 0 && !slices.Contains(layout.Replicas, key) // with revision 0, the layout is derived, not stored
+		wasRemoved := layout.Revision > 0 && !slices.Contains(layout.Replicas, key) // revision 0: no apply has stored a layout
 		switch upstream := replacedUpstream(a.Project, i); {
 		case wasRemoved, slices.Contains(layout.Outdated, key):
 			p.Text = i.Name + " has missed an update while its node was offline"
@@ -141,7 +143,7 @@ func replacedUpstream(project inventory.Project, i *inventory.Instance) string {
 // crowdedNode reports a cluster that has more than half of its members on one node. It skips Apps that can only run on one node, and Apps whose
 // replicas the user has pinned to nodes.
 func crowdedNode(a inventory.App, layout app.Layout) []Problem {
-	counts := map[string]int{}
+	counts := map[string]int{} // the number of members on each node that the App may use; layout.Group is a group of nodes, or empty for all
 	for node := range a.Nodes {
 		if layout.Group == "" || slices.Contains(a.Groups[node], layout.Group) {
 			counts[node] = 0

@@ -10,8 +10,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// This file validates the return of a clustered App to a restore point. Such a return forms a new cluster beside the running one, on clones of the
-// volumes that make up the restore point (its seeds); see cluster.go.
+// This file validates the return of a cluster, an App such as PostgreSQL or etcd, to a restore point. A cluster's restore point consists of whole volumes
+// of former members (its seeds) instead of snapshots. The return forms a new cluster beside the running one, on clones of the seeds; see cluster.go.
+//
+// The functions report a rejected return as a Problem (inventory.Refusal), which the comments call an error. A Go error means that the check has failed.
 
 // clusterReturnProblems returns an error if the cluster can't return to the configured restore point, and otherwise a warning that says which data
 // will be restored.
@@ -64,7 +66,7 @@ func (r ClusterReturn) problems(c PlannedApp) []inventory.Problem {
 
 	all := []inventory.Problem{inventory.Warning("Data will be restored", "the data of %s returns to %s (restore point %s). "+
 		"The present data becomes restore point %s, so that you can undo this", c.Want.App.Name, p.When(), p.Name, r.UndoPointName)}
-	if len(p.seedVolumes) < len(p.Volumes) {
+	if len(p.seedVolumes) < len(p.Volumes) { // Volumes lists what the restore point should have, and seedVolumes what was found
 		all = append(all, inventory.Warning("Restore point is incomplete", "restore point %s has only %d of its %d volumes. "+
 			"The others may have had its latest writes", p.Name, len(p.seedVolumes), len(p.Volumes)))
 	}

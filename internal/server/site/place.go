@@ -11,7 +11,8 @@ import (
 )
 
 // This file chooses the cluster node of each replica. A plan has one task (plan.Task) per replica, in which Current is the existing instance and
-// Candidate is a new instance that has already been created but is not promoted yet.
+// Candidate is a new instance that has already been created but is not promoted yet. Leaves is set if the new instance must get another node than
+// Current has. A cluster group is a named set of Incus nodes, and a drained node is one that the user wants to be free of replicas.
 
 // AllowedNodes returns the nodes in a cluster group that the project is allowed to use, whether online or not. An empty group means all nodes.
 func (s Site) AllowedNodes(group string) []fleet.Node {
@@ -51,7 +52,8 @@ func (s Site) staysOnNode(group string, t plan.Task) bool {
 }
 
 // FollowsData reports whether a task's new instance must run on the node that has the replica's data, in which case Place needs to know that node.
-// The exception is a recreate update (class app.ExclusiveHolder), which can copy the data to another node.
+// That holds for each replica that needs a new node, unless it has a current instance of the class app.ExclusiveHolder. An update of that class stops the
+// old instance before it starts the new one, and can copy the data to another node.
 func (s Site) FollowsData(group string, p plan.Plan, t plan.Task) bool {
 	return s.needsPlacement(t) && !s.staysOnNode(group, t) && (t.Current == nil || p.Class != app.ExclusiveHolder)
 }

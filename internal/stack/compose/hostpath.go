@@ -22,8 +22,9 @@ func (c *converter) addHostPath(m mount, source string) {
 	}
 
 	source = path.Clean(source)
-	// c.replacedFolders lists the folders that are volumes, which depends on what earlier applies have copied. The digest must depend only on the
-	// configuration, so it uses c.adoptableFolders: the folders that would be volumes in a new stack.
+	// Two lists describe the adopted folders. c.replacedFolders has those that really are volumes, which depends on what earlier applies have copied,
+	// and decides what is mounted. c.adoptableFolders has those that would be volumes in a new stack. The digest in c.Keys, by which a plan detects
+	// changes, uses the latter, because it must depend only on the configuration.
 	if folder := containingFolder(source, c.adoptableFolders); folder != "" {
 		c.Keys["adopt_folders"] = digest(c.Keys["adopt_folders"], folder)
 	}
@@ -31,7 +32,7 @@ func (c *converter) addHostPath(m mount, source string) {
 		c.addAdopted(m, source, folder)
 		return
 	}
-	c.addAdoptedBelow(m, source)
+	c.addAdoptedBelow(m, source) // handles the subfolders of source that are volumes
 
 	name := "host." + shortSlug(m.Target) + "." + digest(m.Target)[:4]
 	options := cmp.Or(m.Bind, &types.ServiceVolumeBind{})
@@ -44,7 +45,8 @@ func (c *converter) addHostPath(m mount, source string) {
 		device["shift"] = "true" // map user IDs, or root in the container couldn't write
 	}
 
-	// Only the propagations (r)slave and (r)shared need a setting. Stacks from before OptionsLevel ignore them.
+	// Only the propagations (r)slave and (r)shared need a setting. OptionsLevel is the compatibility level of the release that added it. A
+	// stack from an earlier release keeps ignoring them, so that upgrading the provider replaces no instance.
 	if propagation := options.Propagation; propagation != "" && !strings.HasSuffix(propagation, "private") && c.levelAtLeast(OptionsLevel) {
 		// Never use rslave: Incus 7.0.2 would then mount recursively, which makes LXC fail.
 		device["propagation"] = "slave"
@@ -63,6 +65,7 @@ func (c *converter) addHostPath(m mount, source string) {
 		return
 	}
 	c.notes.Add(ServerPathNote(source))
+	// A rollout inspects the paths in HostPaths, and adapts their devices so that the container sees the same files as under Docker.
 	switch {
 	case source == "/": // not added to HostPaths, because the file systems of all instances are below it
 	case bool(options.CreateHostPath) && SeemsFolder(source):
@@ -83,8 +86,9 @@ func isKernelPath(source string) bool {
 	return slices.Contains([]string{"dev", "proc", "sys"}, top)
 }
 
-// restoreTilde returns the source of a mount as it was written, if that began with ~. In included and extended files, compose-go 2.16 expands ~ to
-// the home folder of the machine that runs Terraform, and the result would be mistaken for a server path.
+// restoreTilde returns the source of a mount as it was written, if that began with ~. Otherwise it returns source unchanged. The provider turns a path
+// with ~ into a volume. But in included and extended files, compose-go 2.16 expands ~ to the home folder of the machine that runs Terraform, and the
+// result would be mistaken for a server path. Stacks from before OptionsLevel keep that server path.
 func (r *reader) restoreTilde(source string) string {
 	home, err := os.UserHomeDir()
 	if err != nil || !r.levelAtLeast(OptionsLevel) {
@@ -92,7 +96,7 @@ func (r *reader) restoreTilde(source string) string {
 	}
 
 	result := source
-	for _, v := range r.scalars {
+	for _, v := range r.scalars { // the YAML values as written in the files
 		if len(v.keyPath) < 4 || v.keyPath[2] != "volumes" { // only look at services.NAME.volumes.N
 			continue
 		}
@@ -102,8 +106,8 @@ func (r *reader) restoreTilde(source string) string {
 		case expanded == source:
 			result = written
 		case strings.HasPrefix(expanded, source+"/"), strings.HasPrefix(source, expanded+"/"):
-			// Another mount with ~ is above or below this one. A path with ~ becomes a volume, and two volumes would not share their files, so keep
-			// mounting it as a server path, as release 4a513180 did.
+			// Another mount with ~ is above or below this one. As two volumes, they would not share their files, so source stays a server
+			// path, as in the earlier release 4a513180.
 			return source
 		}
 	}

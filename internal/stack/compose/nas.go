@@ -14,7 +14,8 @@ import (
 )
 
 // This file converts named volumes whose driver_opts describe an NFS or SMB share. The keys are those of Docker's local driver: "type", "device", and
-// "o" with the comma-separated mount options. Docker passes these options straight to the kernel, whereas the provider uses the mount program.
+// "o" with the comma-separated mount options. Docker passes these options straight to the kernel, whereas the provider uses mount(8), here
+// called "the mount program". SMB and CIFS mean the same protocol.
 
 var (
 	shareOption = regexp.MustCompile(`^[a-z0-9_]+(=[^"]*)?$`)
@@ -70,7 +71,7 @@ func (c *converter) addShare(m mount, options map[string]string) {
 	c.checkShare(m, share)
 
 	mountShare(&c.App, share)
-	c.Keys["shares"] = digest(c.App.Container.Options.Shares)
+	c.Keys["shares"] = digest(c.App.Container.Options.Shares) // a plan detects changes by these digests
 	c.privateValues = append(c.privateValues, privateValue{name: "the password of " + m.Source, value: share.Option("password"), isSecret: true})
 }
 
@@ -94,7 +95,7 @@ var (
 // hasCommaInLogin reports whether a comma in the mount options seems to be part of a password, user name or domain. It detects a variable that
 // contains a comma, and a doubled comma, which is the kernel's escape for a comma in a password.
 func (r *reader) hasCommaInLogin(options string) bool {
-	for _, value := range r.variables {
+	for _, value := range r.variables { // the values for ${NAME}, which have already been substituted in options
 		before, _, isUsed := strings.Cut(options, value)
 		_, rest, hasComma := strings.Cut(value, ",")
 		if isUsed && hasComma && endsInLogin.MatchString(before) && !knownMountOption.MatchString(strings.TrimLeft(rest, ",")) {
@@ -107,7 +108,7 @@ func (r *reader) hasCommaInLogin(options string) bool {
 }
 
 // unescapedDevice decodes URL escapes such as %20 in the device of an SMB share, in the cases where Docker 28 does. Docker parses the device as a URL
-// when it has to resolve the host name in it, that is, when the device has a host name and the option addr doesn't.
+// when it has to resolve the host name in it, that is, when the device has a host name, and the option addr is missing or an IPv4 address.
 func unescapedDevice(share launcher.Share, addr string) string {
 	resolvesAddr := addr != "" && net.ParseIP(addr).To4() == nil
 	if share.Kind != launcher.CIFS || resolvesAddr || net.ParseIP(hostInDevice(share)) != nil {
@@ -150,6 +151,7 @@ func (c *converter) checkShare(m mount, share launcher.Share) {
 	}
 }
 
+// isShareAt reports whether the App mounts a network share at the path at.
 func isShareAt(a renderer.App, at string) bool {
 	return slices.ContainsFunc(a.Container.Options.Shares, func(share launcher.Share) bool { return share.Path == at })
 }

@@ -68,8 +68,8 @@ func (s Service) Backends() Backends {
 	return b
 }
 
-// DefaultRole classifies the service without regard to other stacks, which may not have been deployed yet. page.Relay means that the service only forwards
-// requests, and page.Gateway that it may forward some.
+// DefaultRole classifies the service without regard to other stacks, which may not have been deployed yet. From the strongest to the weakest, the
+// roles are page.Relay (the service only forwards requests), page.Gateway (it may forward some), and page.NoProxy.
 func (b Backends) DefaultRole() page.Proxy {
 	if b.isDedicatedProxy {
 		return page.Relay
@@ -86,15 +86,15 @@ func (b Backends) RoleFor(names []string, ports []app.Published) page.Proxy {
 	hasName := slices.ContainsFunc(names, func(name string) bool { return b.hosts[strings.ToLower(name)] })
 	hasPort := slices.ContainsFunc(ports, func(p app.Published) bool { return b.ports[strconv.Itoa(p.Listen)] })
 	mentionsBackend := hasName || hasPort
-	isReachable := len(names)+len(ports) > 0
+	sharesNetwork := len(names) > 0
+	isReachable := sharesNetwork || len(ports) > 0
 	isStandaloneServer := b.isWebServer && !b.usesOwnStack
 	isStandaloneStateless := !b.usesOwnStack && !b.hasVolume
 
 	switch {
 	case b.isDedicatedProxy && isReachable, isStandaloneServer && mentionsBackend: // it only forwards requests
 		return page.Relay
-	// It may forward some requests. If names is not empty, the two services share a network.
-	case b.isWebServer && mentionsBackend, isStandaloneServer && len(names) > 0, hasName && isStandaloneStateless:
+	case b.isWebServer && mentionsBackend, isStandaloneServer && sharesNetwork, hasName && isStandaloneStateless: // it may forward some
 		return page.Gateway
 	}
 	return page.NoProxy

@@ -22,6 +22,8 @@ import (
 const AppType = "generic-stateful"
 
 // converter converts one Compose service. Its read methods each handle a group of keys, fill in the embedded Service, and collect errors in errs.
+//
+// While a file is converted, each secret is represented by a placeholder. So renderer.HasPlaceholder tells whether a text contains a secret.
 type converter struct {
 	*reader
 	Service
@@ -58,6 +60,7 @@ func (r *reader) convert(config types.ServiceConfig) (Service, []error) {
 	}}}
 	c.Sources = map[string]string{}
 
+	// A stack is read at a compatibility level, so that it keeps ignoring the keys that only a later release of the provider has started to honour.
 	c.dropKeysAboveLevel()
 	// c.Keys gets a digest of each key that takes effect, by which a plan detects and names the changes.
 	for key, value := range c.rawKeys {
@@ -130,7 +133,7 @@ func (c *converter) readProcess() {
 	process.Command, process.Args = config.Entrypoint, config.Command
 	_, setsEntrypoint := c.rawKeys["entrypoint"]
 	clearsEntrypoint := setsEntrypoint && config.Entrypoint != nil && strings.Join(config.Entrypoint, "") == ""
-	if clearsEntrypoint {
+	if clearsEntrypoint { // the image's entrypoint must not run, so the Compose command becomes the whole command line
 		process.Command = config.Command
 		process.Args = nil
 		if len(config.Command) == 0 {
@@ -210,7 +213,8 @@ func (c *converter) readHealth() {
 		retries = min(*check.Retries, 1000)
 	}
 
-	// Both times say when Compose would call the service unhealthy. Deadline is capped and always set; GivesUp only if the file sets retries.
+	// Deadline and GivesUp are both the time after which Compose would call the service unhealthy. Deadline is always set, and is at most half an hour.
+	// GivesUp has no such limit, and is set only if the file sets retries.
 	c.Deadline = min(duration(check.StartPeriod, 0)+time.Duration(retries)*duration(check.Interval, defaultInterval), time.Hour/2)
 	if check.Retries != nil && retries > 0 {
 		c.GivesUp = duration(check.StartPeriod, 0) + time.Duration(retries)*duration(check.Interval, defaultInterval)
@@ -254,9 +258,9 @@ func (c *converter) checkApp() {
 
 	for _, key := range slices.Sorted(maps.Keys(c.rawKeys)) {
 		text, _ := json.Marshal(c.rawKeys[key]) // a value that JSON can't encode is not a string, so it is no secret
-		mayHaveSecret := slices.Contains([]string{"environment", "command", "entrypoint", "healthcheck", "labels", "post_start", "pre_stop"}, key) ||
+		allowsSecret := slices.Contains([]string{"environment", "command", "entrypoint", "healthcheck", "labels", "post_start", "pre_stop"}, key) ||
 			TreatmentOf(key) != Honoured
-		if !mayHaveSecret && renderer.HasPlaceholder(string(text)) && len(c.errs) == 0 {
+		if !allowsSecret && renderer.HasPlaceholder(string(text)) && len(c.errs) == 0 {
 			c.reject(key, "%s has a secret. %s", key, secretAdvice)
 		}
 	}

@@ -13,7 +13,9 @@ import (
 
 // This file coordinates the agents of several nodes for the backup of a database cluster. The backup is taken by the agent on the node of the source,
 // the member that is chosen to provide the data (see source.go). Every other agent delegates the cluster, and then stands by until the backup exists.
-// If the source moves to its own node in the meantime, for example because the other node has failed, it takes the backup itself.
+// If a member on a standby agent's node becomes the source in the meantime, for example because the other node has failed, that agent takes the backup.
+//
+// An "owner" is the name under which a workload is backed up, so here it is the name of a cluster. p.delegatedTo maps it to the responsible agent.
 
 const (
 	standbyInterval = 10 * time.Second
@@ -27,7 +29,7 @@ func (p *Process) delegateClusters(ctx context.Context, self backup.Agent, proje
 		if !w.isCluster() {
 			continue
 		}
-		_, err := p.findSource(ctx, self, project, w)
+		_, err := p.findSource(ctx, self, project, w) // unless err names another agent, the cluster stays this agent's job
 		if p.delegateIfRemote(name, err) {
 			delete(workloads, name)
 		}
@@ -44,8 +46,8 @@ func (p *Process) delegateIfRemote(owner string, err error) bool {
 	return isRemote
 }
 
-// forwardDelegated runs `backup now` in the responsible agent for each owner in p.delegatedTo. The caller must not hold the run lock, because
-// the other agent may forward the command back.
+// forwardDelegated runs `backup now` in the responsible agent for each owner in p.delegatedTo. The caller must not hold the lock that
+// serializes this agent's runs, because the other agent may forward the command back.
 func (p *Process) forwardDelegated(ctx context.Context, options []string) (failed error) {
 	for _, owner := range slices.Sorted(maps.Keys(p.delegatedTo)) {
 		other := p.delegatedTo[owner]
@@ -128,7 +130,7 @@ func (s *standby) checkCluster(ctx context.Context, owner string) (done bool, er
 	}
 
 	// No other agent has the source, so try to take the backup here.
-	s.maxWait = longWait
+	s.maxWait = longWait // wait for locks as long as any scheduled run does
 	err = s.runAfterCleanup(ctx, func() error { return s.runBackups(ctx, []string{owner}, noNextRun) })
 	if _, delegatedAgain := s.delegatedTo[owner]; delegatedAgain {
 		s.deadline = s.Clock.Now().Add(standbyTimeout)

@@ -25,12 +25,15 @@ import (
 
 // This file takes the backup of one owner (a stack or an App) up to the point of the upload. It takes the same locks as an apply, so that no update
 // is in progress, and clones the owner's volumes while its instances are briefly frozen.
+//
+// A database cluster is not frozen as a whole. Its backup is taken from one member, the "source". backup.SourceFolder is unrelated to that: it is the
+// folder in the agent below which the data to back up is mounted.
 
 // backupJob holds the state of one owner's backup.
 type backupJob struct {
 	*Process
-	self     backup.Agent
-	workload workload // read again just before the locks are taken
+	self     backup.Agent // the instance in which this program runs
+	workload workload     // read again just before the locks are taken
 	manifest backup.Manifest
 	clones   map[string]volume.Partial // keyed by the name of the volume's folder in the backup
 	pause    time.Duration             // how long the instances were frozen
@@ -88,8 +91,8 @@ func (j *backupJob) awaitLocksAndClone(ctx context.Context, owner string) error 
 	}
 }
 
-// lockAndClone takes the locks of the owner and its Apps, clones the volumes, and releases the locks. If any lock is taken, it releases the others
-// and fails instead of waiting, because an apply that holds one of the locks may be waiting for the rest.
+// lockAndClone takes the locks of the owner and its Apps, clones the volumes, and releases the locks. If another process holds any of the locks,
+// it releases the others and fails instead of waiting, because an apply that holds one of the locks may be waiting for the rest.
 func (j *backupJob) lockAndClone(ctx context.Context, owner string) (err error) {
 	var project inventory.Project
 	j.self, project, err = j.readSelf(ctx)
@@ -121,13 +124,15 @@ func (j *backupJob) lockAndClone(ctx context.Context, owner string) (err error) 
 		}
 		held.Keep(ctx, cancel) // renews the lock, and cancels ctx if the lock is lost
 		release := held.Release
-		// Forget also deletes the lock, which resets its counter of holders. That is safe for the owner's lock, because nothing stores its counter.
+		// A lock's record numbers its successive holders. Release keeps the record, and Forget deletes it. An App's instances refer to the numbers of
+		// the App's lock, so that record must stay. Nothing refers to those of the owner's lock.
 		if isOwnerLock := name == locks[0]; isOwnerLock {
 			release = held.Forget
 		}
 		defer release(ctx) //nolint:errcheck // a lock that is not released expires
 	}
 
+	// Delete the temporary objects that a killed apply has left. The backup doesn't depend on that.
 	if err := (temporary.Sweeper{Points: j.restoreStore}).Sweep(ctx, owner); err != nil {
 		j.Log.Printf("%s: could not clean up after a killed apply: %s", owner, err)
 	}
@@ -161,6 +166,7 @@ func (j *backupJob) freezeAndClone(ctx context.Context, w workload) error {
 		return fmt.Errorf("its volumes are on the nodes %s, but a backup needs them on one. Use one node, or a shared pool", inventory.Joined(live.Nodes()))
 	}
 
+	// A Moment is a set of simultaneous snapshots that exist only until they are cloned.
 	moment := restore.Moment{Live: live, Purpose: j.self.Purpose(), FreezeTimeout: cmp.Or(w.maxPause, restore.DefaultPause)}
 	for _, raw := range live.Instances {
 		if raw.Running() {

@@ -18,7 +18,11 @@ import (
 )
 
 // This file uploads one backup with `restic backup`. The clones of the owner's volumes are already mounted below one folder of the agent. The upload
-// mounts the configured folders of the server next to them, adds the manifest, and backs up the whole tree.
+// mounts the configured folders of the server next to them, adds the manifest, and backs up the whole tree. The manifest is a JSON file that describes
+// the backup's contents, and the owner is the stack or App that is backed up.
+//
+// restic saves a snapshot even if it could not read some files, so an incomplete snapshot must be recognizable later. If the number of files is known in
+// advance, the snapshot gets it as a restic tag, to be compared with the number that restic has read. Otherwise it gets failedTag after the failure.
 
 // fullReadInterval is how often restic must reread all files of a volume whose clones get new inode numbers or ctimes. In between, restic
 // detects changes by size and modification time alone, which misses the few programs that change a file but preserve both.
@@ -61,11 +65,11 @@ func (p *Process) upload(ctx context.Context, w workload, m backup.Manifest, sta
 	savedID, err := u.runRestic(ctx)
 	switch {
 	case err == nil:
-		u.recordLoss(ctx, savedID)
+		u.recordLoss(ctx, savedID) // notes in the status whether the backup has lost most of its data
 		*status = u.status
 	case savedID != "": // restic has failed, but has saved an incomplete snapshot
 		status.RecordFailure(savedID)
-		if !u.fileCountIsExact() { // without a file count, only a tag can show that the snapshot is incomplete
+		if !u.fileCountIsExact() { // without a file count, only failedTag can show that the snapshot is incomplete
 			status.UntaggedIDs = append(status.UntaggedIDs, savedID)
 			p.tagFailedSnapshots(context.WithoutCancel(ctx), status)
 		}
@@ -73,7 +77,7 @@ func (p *Process) upload(ctx context.Context, w workload, m backup.Manifest, sta
 	return err
 }
 
-// tagFailedSnapshots adds failedTag to the snapshots in status.Unmarked, and removes them from that list. Snapshots that can't be tagged now stay in the
+// tagFailedSnapshots adds failedTag to the snapshots in status.UntaggedIDs, and removes them from that list. Snapshots that can't be tagged now stay in the
 // list, and are retried before the next upload.
 func (p *Process) tagFailedSnapshots(ctx context.Context, status *backup.Status) {
 	if len(status.UntaggedIDs) == 0 {
@@ -111,7 +115,7 @@ func (u *uploadJob) addVolumes(ctx context.Context) error {
 		// If even the oldest ctime is from this backup, the clone is a real copy (in a dir pool), or Incus has changed the owner IDs of its files.
 		u.hasNewInodes = u.hasNewInodes || (usage.Files > 0 && usage.OldestCtime.After(u.status.Began))
 		u.status.SavedItems = append(u.status.SavedItems, backup.VolumeKey(v.Identity))
-		if u.ownsVolume(v.Identity) {
+		if u.ownsVolume(v.Identity) { // the owner's exclusions don't apply to the volumes of the Apps that it depends on
 			u.exclude(mountPath, u.ExcludedIn(v.Config[app.KeyVolume]))
 		}
 	}
@@ -146,6 +150,7 @@ func (u *uploadJob) addFolder(ctx context.Context, source string, previous backu
 		return err
 	}
 	for _, subpath := range slices.Sorted(maps.Keys(current)) {
+		// Leave out the snapshots of ZFS, and the downloads of unfinished restores.
 		u.exclude(path.Join(mountPath, subpath), []string{".zfs", DownloadPrefix + "*"})
 		hasFiles, err := u.Machine.HasFiles(ctx, path.Join(mountPath, subpath))
 		if err != nil {
@@ -191,7 +196,7 @@ func (w workload) sharedVolumeKeys() (keys []string) {
 }
 
 // mountsInRepository substitutes for a missing backup.Status.Folders entry. If the folder source had files in the owner's latest complete backup, it
-// returns a placeholder for an unknown file system. Otherwise it returns nil.
+// returns a placeholder that matches no file system, so that addFolder rejects the empty folder. Otherwise it returns nil.
 func (u *uploadJob) mountsInRepository(ctx context.Context, source string) (backup.Mounts, error) {
 	all, err := u.listBackups(ctx)
 	at := slices.IndexFunc(all, func(s backup.Snapshot) bool { return s.Owner == u.owner && s.Complete })

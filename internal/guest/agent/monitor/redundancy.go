@@ -16,6 +16,9 @@ import (
 
 // This file runs the external checks, which instances can't run themselves: the replication state of database clusters, and the health check of an
 // instance that has the tag app.KeyCheck. Package redundancy evaluates the results, and this file turns its findings into alerts.
+//
+// An alert is "open" from its report until it is resolved. Its "scopes" name the things that a poll must be able to observe in order to resolve it, such
+// as an App or its checks. While a poll marks one of them in unknownScopes, the alert stays open, even if the poll doesn't find the problem.
 
 const (
 	// checkInterval is the time until the next check after one has passed. These checks cost the server much more than listing the instances.
@@ -34,7 +37,7 @@ const (
 	behindGrace = 30 * time.Minute
 )
 
-// problemGrace is how long each kind of problem must last before it is reported.
+// problemGrace is how long each kind of problem must last before it is reported. deadGrace is just longer than the restart of an instance.
 var problemGrace = map[redundancy.Kind]time.Duration{
 	redundancy.Outage: memberGrace, redundancy.Failing: memberGrace, redundancy.AtRisk: memberGrace, redundancy.Behind: behindGrace,
 	redundancy.Missing: deadGrace, redundancy.Outdated: deadGrace, redundancy.Crowded: deadGrace,
@@ -121,7 +124,7 @@ func (m *Monitor) checkApp(ctx context.Context, a inventory.App, last checkResul
 			next.failures[i.Name] = last.failures[i.Name] + 1
 		}
 		if isUnconfirmed := status == launcher.Unhealthy && next.failures[i.Name] < m.failureThreshold; isUnconfirmed {
-			status = launcher.Starting
+			status = launcher.Starting // neither healthy nor unhealthy yet
 		}
 		next.statuses[i.Name] = status
 	}
@@ -191,7 +194,7 @@ func (m *Monitor) redundancyAlerts(a inventory.App, result pollResult) map[strin
 
 	for _, i := range a.Instances() {
 		member, isMember := found.Members[i.Name]
-		_, isReported := m.state.Open["member "+i.Name]
+		_, isReported := m.state.Open["member "+i.Name] // the subject that package redundancy gives to a member's problem
 		hasUnreportedProblem := isMember && member.Condition != renderer.Healthy && !isReported
 		if found.IsUnknown || hasUnreportedProblem {
 			result.unknownScopes[membersScope(i.Node)] = true

@@ -1,7 +1,8 @@
 // Package logs prints the log of a replica, for the launcher's subcommand `logs` and for the homelabops command.
 //
-// A log is a folder with one file for each run, the time from one start of an instance until it stops. A file can shrink while it is followed: the launcher
-// punches a hole at the beginning of a long file, and the server cuts the file down when the run has ended.
+// A log is a folder with one file for each run, the time from one start of an instance until it stops. A file can lose its beginning in two ways while it
+// is followed. During the run, the launcher punches a hole at the beginning of a long file: the old output then reads as zeros, and offsets stay valid.
+// When the run has ended, the server "cuts" the file down to its last cutSize bytes, which shifts all offsets.
 package logs
 
 import (
@@ -114,7 +115,8 @@ func (p *Printer) readFrom(r run, offset int64) ([]byte, error) {
 	}
 	defer func() { _ = file.Close() }()
 
-	// The launcher trims a file at about 1.5 times LogKept, so there is normally only the hole before the last 2 times LogKept bytes.
+	// Don't read a huge hole. The launcher extends the hole whenever the output after it reaches about 1.5 times LogKept, so all remaining output is
+	// normally within the last 2 times LogKept bytes.
 	offset = max(offset, r.file.Size()-2*launcher.LogKept)
 	text := make([]byte, r.file.Size()-offset)
 	n, err := file.(io.ReaderAt).ReadAt(text, offset)
@@ -141,7 +143,7 @@ func (p *Printer) SkipAllBut(lines int) error {
 			return err
 		}
 		textStart := r.file.Size() - int64(len(text))
-		// Cut the lines to print off the end. The rest counts as read.
+		// Remove the lines that are to be printed from the end of text. What remains of text counts as read.
 		for ; lines > 0 && len(text) > 0; lines-- {
 			text = text[:bytes.LastIndexByte(text[:len(text)-1], '\n')+1]
 		}

@@ -10,13 +10,15 @@ import (
 )
 
 // This file generates the firewall rules that make clients wait, instead of failing with "connection refused", while an update has a service stopped (see
-// launcher.Wait). A client that gets no response to its SYN retransmits it, so the rules drop the rejections.
+// launcher.Wait). A client that gets no response to its SYN retransmits it, so the rules drop the rejections. A "wait" is a request for
+// this, with the ports and a duration.
 
 // The wait rules drop only rejections, and only for the ports in the sets v4 and v6, whose elements expire. So the rules have no effect while a port
 // works, and never have to be removed.
 //
 // A rejection is either a TCP reset with the sequence number 0, or an ICMP error if no host has the address or a firewall rejects the packet.
-// Connections from the server directly to an instance's address are still rejected, because health checks make such connections.
+// Connections from the server directly to an instance's address are still rejected, because health checks make such connections. For this reason, the
+// chain input matches only connections that have passed through DNAT.
 const (
 	setDeclarations = `
 add table TABLE
@@ -67,8 +69,8 @@ func WaitScripts(w launcher.Wait, server []netip.Addr) []string {
 }
 
 // HoldScript returns an nft script that drops new connections to an instance's relay (an Incus proxy device without NAT) for the duration of a wait. The
-// relay keeps running while the instance's program stops, so that open connections can finish. Without these rules, it would accept new clients only to
-// disconnect them.
+// relay keeps running while the instance's program stops, so that open connections can finish. It would therefore accept new clients only to disconnect
+// them, and there would be no rejection to drop. So, unlike the wait rules, these rules drop the client's SYN.
 func HoldScript(w launcher.Wait, server []netip.Addr) string {
 	return buildScript("inet homelabops_hold", holdRules, w, server)
 }

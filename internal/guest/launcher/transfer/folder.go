@@ -40,7 +40,8 @@ func Copy(source, target string, report func(launcher.Progress)) error {
 		}
 		return nil
 	})
-	// Root can read every file, except those whose owner is outside the container's ID range. Report such a file.
+	// This code runs as root of a container. That user can read every file, except those whose owner is outside the container's ID range. Report such
+	// a file.
 	if denied := (*fs.PathError)(nil); errors.As(err, &denied) && errors.Is(err, fs.ErrPermission) {
 		w.Unreadable = filepath.Join(".", strings.TrimPrefix(denied.Path, source))
 		w.report(w.Progress)
@@ -49,7 +50,8 @@ func Copy(source, target string, report func(launcher.Progress)) error {
 		return err
 	}
 
-	// The second pass copies, and the third detects changes.
+	// The second pass copies, and the third detects changes. A change takes precedence over an error of the copy, which it may have caused. If the third
+	// pass ends early with an error, its hash differs too.
 	c := copier{w, source, map[inode]string{}, map[inode]int{}}
 	_, err = walk(source, c.copyEntry)
 	if hashAfter, _ := walk(source, func(string, *syscall.Stat_t) error { return nil }); hashAfter != hashBefore {
@@ -98,7 +100,8 @@ func isOpenForWriting(path string, owner uint32) bool {
 
 type inode struct{ device, number uint64 }
 
-// copier converts the entries of the source folder into tar headers, and passes them to a writer.
+// copier converts the entries of the source folder into tar headers, and passes them to a writer, which creates the entries in the target
+// folder. No archive is written.
 type copier struct {
 	*writer
 	source      string
@@ -148,8 +151,8 @@ func (c copier) copyEntry(name string, stat *syscall.Stat_t) (err error) {
 	return c.add(h, content)
 }
 
-// countLink keeps count of the files that also have a hard link outside the source. A file is added to Unlinked at its first link, and is subtracted again
-// when all its links have been found.
+// countLink keeps count of the files that also have a hard link outside the source. Their copies lose that link, so the progress report calls them
+// Unlinked. A file is added to that count at its first link, and is subtracted again when all its links have been found.
 func (c copier) countLink(id inode, stat *syscall.Stat_t) {
 	if c.firstLink[id] == "" {
 		return
@@ -185,7 +188,7 @@ func (c copier) readXattrs(entry string) (map[string]string, error) {
 			continue
 		}
 		n, err = unix.Lgetxattr(path, name, c.buffer)
-		if isUnmappedIDError(err) {
+		if isUnmappedIDError(err) { // the attribute, such as an ACL, has an ID outside the container's range; leave it out and report that
 			c.recordUnmapped(entry)
 			continue
 		}

@@ -55,7 +55,7 @@ func Seed(source, target string) error {
 	}
 	defer lock.Close()
 	err = unix.Flock(int(lock.Fd()), unix.LOCK_EX)
-	if !hasName(lock, lockPath) { // another replica has finished and removed the lock file
+	if !hasName(lock, lockPath) { // another replica has finished and removed the lock file, so an error of Flock doesn't matter
 		return nil
 	}
 	if err != nil {
@@ -82,7 +82,7 @@ func hasName(file *os.File, name string) bool {
 	}
 	defer named.Close()
 
-	one, _ := file.Stat()
+	one, _ := file.Stat() // after an error, SameFile returns false
 	other, _ := named.Stat()
 	return os.SameFile(one, other)
 }
@@ -134,8 +134,8 @@ func copyContent(from, to string) error {
 	return errors.Join(err, target.Close())
 }
 
-// copyMetadata copies the owner, the mode and the modification time, as far as the storage allows. NFS may refuse to change the owner. If the owner should
-// have been a user other than root, all users then get the owner's permissions.
+// copyMetadata copies the owner, the mode and the modification time, and ignores what the storage doesn't allow. NFS may refuse to change the owner. If
+// the owner should have been a user other than root, all users then get the owner's permissions, so that this user can still use the file.
 func copyMetadata(path string, info fs.FileInfo) {
 	stat := info.Sys().(*syscall.Stat_t)
 	mode := info.Mode()

@@ -73,9 +73,10 @@ func siteBlock(a renderer.App, name string, site renderer.Params) string {
 		block += "\t" + more + "\n"
 	}
 
-	// Each address is repeated in a Caddyfile comment, because an upstream's rollout only updates files that contain the address.
+	// Each f is a file whose content is the address of one replica, and Caddy reads it through {file.PATH}. The address is repeated in a comment, so that
+	// the Caddyfile counts as changed too: an upstream's rollout updates only the files that contain its addresses.
 	var backends []string
-	hold := site.Duration("hold")
+	hold := site.Duration("hold") // how long a request waits while the upstream is down
 	for n, f := range siteAddresses(a, site) {
 		if hold > 0 { // Caddy rereads the file at each attempt. Without "tcp/", it would parse the start of the path as a network type.
 			block += fmt.Sprintf("\t# %s\n", f.Content)
@@ -93,7 +94,7 @@ func siteBlock(a renderer.App, name string, site renderer.Params) string {
 	return block + "\treverse_proxy " + strings.Join(backends, " ") + options + unavailablePage + "}\n"
 }
 
-// Sites implements renderer.Proxy.
+// Sites implements renderer.Proxy. It returns the domains under which Caddy serves upstreamApp. For a wildcard domain, "www" stands in as a real host name.
 func (Renderer) Sites(a renderer.App, upstreamApp string) (all []renderer.Site) {
 	sites := a.Params.Object("sites")
 	for _, name := range slices.Sorted(maps.Keys(sites)) {

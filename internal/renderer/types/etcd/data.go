@@ -27,7 +27,7 @@ type dataFolder struct {
 
 func (f dataFolder) database() string { return path.Join(f.path, "member/snap/db") }
 
-// restoreTarget returns the folder into which the data of f is restored: "a.1" for "a", and "a.2" for "a.1". findData ignores that folder until the
+// restoreTarget returns the folder into which the data of f is restored: "a.1" for "a", and "a.2" for "a.1". findData ignores the target until the
 // database of f has been deleted, so f remains the valid copy if a restore is interrupted.
 func (f dataFolder) restoreTarget() dataFolder {
 	name, number, _ := strings.Cut(f.path, ".")
@@ -88,6 +88,7 @@ func (f dataFolder) runSnapshotTool(ctx context.Context, arguments ...string) ([
 	if err != nil {
 		return nil, err
 	}
+	// Run as the image's user "etcd", or as the configured user of the process. Each ID is 0 if there is no such user, so max prefers the one that exists.
 	post := incus.ExecPost{User: max(uint32(uid), f.peer.Process.UID), Group: max(uint32(gid), f.peer.Process.GID), Cwd: "/"}
 
 	var result incus.ExecResult
@@ -143,7 +144,7 @@ func (f dataFolder) restore(ctx context.Context, config configuration) error {
 	}
 
 	if err == nil {
-		err = f.remove(ctx, config.Data)
+		err = f.remove(ctx, config.Data) // config.Data is f.restoreTarget(), which an interrupted restore may have left
 	}
 	if err == nil {
 		_, err = f.runSnapshotTool(ctx, arguments...)
@@ -152,7 +153,7 @@ func (f dataFolder) restore(ctx context.Context, config configuration) error {
 		return fmt.Errorf("could not restore %s in %s: %w", f.database(), f.peer.Instance, err)
 	}
 
-	// Deleting the database is the step that makes the new folder valid.
+	// Deleting the old database is the step that makes the new folder valid; see restoreTarget.
 	if err := f.remove(ctx, f.database()); err != nil {
 		return err
 	}
@@ -168,6 +169,7 @@ func deleteData(ctx context.Context, machine renderer.Machine, peer renderer.Pee
 	return err
 }
 
+// remove deletes a file or a folder in the instance of f. file is an absolute path, which need not be inside f.
 func (f dataFolder) remove(ctx context.Context, file string) error {
 	if err := f.machine.RemoveAll(ctx, f.peer.Instance, file); err != nil {
 		return fmt.Errorf("could not delete %s in %s: %w", file, f.peer.Instance, err)
