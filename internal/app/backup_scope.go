@@ -34,7 +34,7 @@ func (b Backup) WithShared(folder string) Backup {
 	return b
 }
 
-// IsShared reports whether source, a path or the name of a share, lies within s.Shared.
+// IsShared reports whether source, a path or the name of a share, lies within s.SharedFolder.
 func (s Scope) IsShared(source string) bool {
 	return s.SharedFolder != "" && PathIsWithin(source, s.SharedFolder)
 }

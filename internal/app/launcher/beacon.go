@@ -29,7 +29,7 @@ type Beacon struct {
 	Address netip.Addr
 	Group   uint64 // identifies the sender's App; see GroupOf
 	Ready   bool
-	// KeepsNameAndRepo is set if the sender accepts connections that other replicas hand over while they are not ready.
+	// TakesOver is set if the sender accepts connections that other replicas hand over while they are not ready.
 	TakesOver bool
 }
 

@@ -21,7 +21,7 @@ type ClosedPorts struct {
 	Ports   []ClosedPort
 }
 
-// ClosedPortHints is one published IPv4 port.
+// ClosedPort is one published IPv4 port.
 type ClosedPort struct {
 	Protocol string         // "tcp" or "udp"
 	Listen   netip.AddrPort // address and port on the server

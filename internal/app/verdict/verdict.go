@@ -71,7 +71,7 @@ func Of(e Evidence) Verdict {
 	return v
 }
 
-// NeedsDown reports whether the verdict depends on e.Down. That field is slow to determine, so callers fill it in only if necessary.
+// NeedsDown reports whether the verdict depends on e.DownBackends. That field is slow to determine, so callers fill it in only if necessary.
 func (e Evidence) NeedsDown() bool {
 	return slices.ContainsFunc(Of(e).Faults, func(f Finding) bool { return e.Responses.OnPort(f.Port).MayBeOfBackend() })
 }

@@ -22,7 +22,7 @@ func (v Compatibility) Refusal() string {
 	return v.Reason + ". " + v.WayOut
 }
 
-// CheckUpgrade checks whether a policy supports a version change. It allows versions that can't be compared, leaving that decision to
+// CheckStep checks whether a policy supports a version change. It allows versions that can't be compared, leaving that decision to
 // package plan.
 func CheckStep(p *Policy, from, to string) Compatibility {
 	f, err := ParseFor(p, from)

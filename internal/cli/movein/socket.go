@@ -49,7 +49,7 @@ func (c *configuration) shareSecretLabels() {
 	}
 	for _, r := range c.resources {
 		for _, s := range r.services() {
-			// l is the service as the socket describes it. l.Secret names its labels that contain secrets. The entry LabelFile stands for the labels
+			// l is the service as the socket describes it. l.SecretLabels names its labels that contain secrets. The entry LabelFile stands for the labels
 			// in Compose's label_file, which the provider doesn't read, and so can't share.
 			l := s.Listing()
 			if slices.Contains(l.SecretLabels, listing.LabelFile) {

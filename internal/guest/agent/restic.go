@@ -47,7 +47,7 @@ func (c container) command(ctx context.Context, arguments []string) *exec.Cmd {
 	return cmd
 }
 
-// Restic runs restic once and returns its standard output. It passes each line of standard error to call.Hear, and stops restic if it stalls.
+// Restic runs restic once and returns its standard output. It passes each line of standard error to call.OnStderr, and stops restic if it stalls.
 func (c container) Restic(ctx context.Context, call backups.Call) ([]byte, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

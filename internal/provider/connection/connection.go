@@ -75,7 +75,7 @@ func Of(providerData any) (*Connection, diag.Diagnostics) {
 	return c, nil
 }
 
-// MarkUnknown returns an error saying that an action is impossible because the provider's configuration is still unknown.
+// NotKnown returns an error saying that an action is impossible because the provider's configuration is still unknown.
 func NotKnown(attempted string) diag.Diagnostic {
 	return diag.NewErrorDiagnostic("Provider configuration is not known yet",
 		fmt.Sprintf("Can't %s: some values in the provider configuration are known only after apply. First create the resources that provide these values, for example with -target.", attempted))

@@ -44,7 +44,7 @@ func (c *Checker) ListensNow(ctx context.Context, i *inventory.Instance) bool {
 	return c.Prober.TCP(ctx, TargetOf(i), renderer.TCPProbe{Port: port}) == nil
 }
 
-// handleNeverHealthy handles a failed check of an instance that has not passed any check yet, and returns the error to report for it. After s.Patience,
+// handleNeverHealthy handles a failed check of an instance that has not passed any check yet, and returns the error to report for it. After s.StartupTimeout,
 // the error becomes terminal. After s.GuessUntil, the guessed port is given up, so that later checks skip it.
 func (c *Checker) handleNeverHealthy(s *Monitored, waited time.Duration, unhealthy error) error {
 	switch {

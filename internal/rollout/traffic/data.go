@@ -7,7 +7,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// DataVolumes returns the names of those upstreams of an App (the Apps that it depends on) that store data, either on a writable disk or in a cluster
+// WithData returns the names of those upstreams of an App (the Apps that it depends on) that store data, either on a writable disk or in a cluster
 // that replicates it.
 func (u *Upstreams) WithData(ctx context.Context, a renderer.App) ([]string, error) {
 	d, err := u.dependencies(ctx)

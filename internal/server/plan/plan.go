@@ -34,7 +34,7 @@ type Plan struct {
 	Former []*inventory.Instance
 	// StableNames reports whether instances keep their names through updates.
 	StableNames bool
-	// Joint reports whether the new instances of the group start together. Unless Request.RetainsData, all stop first for one restore point, also
+	// Joint reports whether the new instances of the group start together. Unless Request.LeavesData, all stop first for one restore point, also
 	// those of the upstream Apps in Owned.
 	Joint bool
 	Owned []string

@@ -20,7 +20,7 @@ const (
 // services have StackInPlace.
 func (r Request) StartsFirst() bool { return r.Stack == StackRolling }
 
-// RetainsData reports whether the update leaves the stack's data untouched, because none of the new instances can write to it.
+// LeavesData reports whether the update leaves the stack's data untouched, because none of the new instances can write to it.
 func (r Request) LeavesData() bool { return r.Stack == StackReplace }
 
 // RootDisk specifies whether a rollback resets the root disks of a service whose instances are not replaced.

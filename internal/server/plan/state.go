@@ -174,10 +174,10 @@ type Watch struct {
 	Restarts bool // an instance that has fallen sick
 }
 
-// RestartOnFailure says what happens to the instances if the creation of an App fails.
+// OnFailure says what happens to the instances if the creation of an App fails.
 type OnFailure string
 
-// The values of RestartOnFailure.
+// The values of OnFailure.
 const (
 	Undo OnFailure = "undo" // delete everything that was created; the default
 	Keep OnFailure = "keep" // keep everything until the next apply, for debugging

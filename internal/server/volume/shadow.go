@@ -52,7 +52,7 @@ func (s *Store) withoutShadows(ctx context.Context, all []Stored) (data []Stored
 	return data, err
 }
 
-// IsStack returns all volumes in local pools that belong to a stack or to its Apps, with their states. Unlike other lists, it includes shadows, log
+// OfStack returns all volumes in local pools that belong to a stack or to its Apps, with their states. Unlike other lists, it includes shadows, log
 // volumes, and spares (volumes that are kept for the snapshots of restore points).
 func (s *Store) OfStack(ctx context.Context, stack string, apps []string) ([]Classified, error) {
 	pools, err := fleet.Pools(ctx, s.Incus, s.KnownPools...)

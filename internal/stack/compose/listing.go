@@ -22,7 +22,7 @@ func (c *converter) readListing() {
 	maps.Copy(l.Labels, c.config.Labels) // these take precedence, because Docker's containers have them and not the labels under deploy
 	l.Exposed = slices.Clone(c.config.Expose)
 
-	// A label is private if it uses a secret or a variable from an env file. l.Secret collects the names of the labels to withhold.
+	// A label is private if it uses a secret or a variable from an env file. l.SecretLabels collects the names of the labels to withhold.
 	private := c.privateLabels()
 	for name, value := range l.Labels {
 		label, isPrivate := private[name+"="+value]
@@ -39,7 +39,7 @@ func (c *converter) readListing() {
 	c.listing = withoutSecrets(l)
 }
 
-// withoutSecrets removes the labels in l.Secret. If such a label is for a dashboard, all labels with that dashboard's prefix are removed with it.
+// withoutSecrets removes the labels in l.SecretLabels. If such a label is for a dashboard, all labels with that dashboard's prefix are removed with it.
 // Any other secret label may configure the authentication of a route, so the whole service is hidden rather than exposed without a login.
 func withoutSecrets(l listing.Listing) listing.Listing {
 	for _, secret := range l.SecretLabels {

@@ -57,7 +57,7 @@ var archiveName = regexp.MustCompile(`(?i)\.(tar|tar\.gz|tgz)$`)
 func IsArchive(from string) bool { return archiveName.MatchString(from) }
 
 // ImportAll creates and fills the volumes of the imports. If one import fails, it keeps none of the volumes, because data that was copied at different
-// times would be inconsistent. For a WaitsForStop import, it only checks the source and creates an empty volume.
+// times would be inconsistent. For an import with WaitsForStop, it only checks the source and creates an empty volume.
 func (s Stack) ImportAll(ctx context.Context, e *rollout.Engine) (warnings app.Warnings, err error) {
 	if len(s.Imports) == 0 {
 		return nil, nil

@@ -14,7 +14,7 @@ import (
 
 // This file contains the fixtures and assertions for tests of homelabops_backup. The main fixture is Offsite.
 
-// BackedUpShop returns a running Shop on a new server, and the homelabops_backup that backs it up to repository. more is passed to HasBackup.
+// BackedUpShop returns a running Shop on a new server, and the homelabops_backup that backs it up to repository. more is passed to BackedUp.
 func BackedUpShop(t *testing.T, repository *backuptest.Repository, more ...any) (*Shop, *Offsite) {
 	t.Helper()
 	s := NewShop(t)
@@ -178,7 +178,7 @@ func (o *Offsite) BackUpNow(names ...string) error {
 	return o.Agents.RunNow(o.T.Context(), TheAgent, names...)
 }
 
-// HasBackup returns a copy of config with a backup argument that refers to the Offsite. more holds further keys and values of that argument, alternating.
+// BackedUp returns a copy of config with a backup argument that refers to the Offsite. more holds further keys and values of that argument, alternating.
 func BackedUp(config Values, more ...any) Values {
 	argument := Values{"to": "default/offsite"}
 	for n := 0; n < len(more); n += 2 {

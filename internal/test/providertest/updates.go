@@ -98,7 +98,7 @@ type Tracker struct {
 	Config Values
 }
 
-// DataVolumes adds a volume to an App, and allows downtime.
+// WithData adds a volume to an App, and allows downtime.
 var WithData = Values{"volumes": Values{"data": Values{"path": "/data"}}, "rollout": Values{"allow_downtime": true}}
 
 // NewTracker creates and applies an App or, if kind is MachineType, an instance that runs version 1.0.0. Versions with "bad" in their name never become
