@@ -108,7 +108,7 @@ func (g Gate) TimeForGuess(ctx context.Context, want plan.Request, seen inventor
 		limit = 0
 	}
 
-	// Learn from the current instances. One that was promoted although it never listened on the guessed port has the tag app.KeyUnanswered.
+	// Learn from the current instances. An instance that was promoted although it never listened on the guessed port has the tag app.KeyUnanswered.
 	for _, replica := range seen.Replicas {
 		switch i := replica.Active; {
 		case i == nil:

@@ -103,7 +103,7 @@ func (c PlannedChange) nodeProblems() []inventory.Problem {
 // in the middle of the rollout.
 func (c PlannedChange) balancerProblems() []inventory.Problem {
 	offline := c.Site.Offline()
-	// Forwards lists the App's endpoints. One that has backends is an Incus load balancer.
+	// Forwards lists the App's endpoints. An endpoint that has backends is an Incus load balancer.
 	balancerIndex := slices.IndexFunc(c.Seen.Forwards, func(f inventory.Forward) bool { return len(f.Backends) > 0 })
 	if len(offline) == 0 || balancerIndex < 0 || !c.Plan.ReplacesActive() {
 		return nil

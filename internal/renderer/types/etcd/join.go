@@ -56,7 +56,8 @@ func join(ctx context.Context, c renderer.Cluster) error {
 			return err
 		}
 	}
-	if j.session, err = connect(c.App, c.Prober, c.Machine, c.Peers); err != nil {
+	j.session, err = connect(c.App, c.Prober, c.Machine, c.Peers)
+	if err != nil {
 		return err
 	}
 	defer j.session.close()
