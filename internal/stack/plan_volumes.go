@@ -53,7 +53,7 @@ func knownFolders(stack string, all Services) volumeKeys {
 	return k
 }
 
-// volumeOf returns the name of the Incus volume as which a folder in shared storage is treated.
+// volumeOf returns the name STACK-KEY for a folder in shared storage, so that the rules for Incus volumes apply to the folder too.
 func (k volumeKeys) volumeOf(folder string) string { return k.stack + "-" + path.Base(folder) }
 
 // withFolders is like withUnmounted, for the folders in shared storage. h is the stack's record of its data, which lists these folders.
@@ -72,8 +72,8 @@ func (b appBuilder) sharedFolderName(key string) string {
 	return b.sharedFolderKeys.incusKeyOf(b.Project.Volume(key), b.Project)
 }
 
-// withUnmounted returns a copy of k that also knows the volumes on the server that no service mounts. This cannot change the plan, because a service that
-// starts to mount such a volume gets a new instance anyway.
+// withUnmounted returns a copy of k that also knows the volumes on the server that no service mounts. With them, a service may get another volume than
+// the plan has assumed. The planned steps stay the same, because a service that starts to mount a volume gets a new instance with either one.
 func (k volumeKeys) withUnmounted(all map[string]volume.Stored) volumeKeys {
 	with := volumeKeys{stack: k.stack, exists: maps.Clone(k.exists), isUnmounted: map[string]bool{}, byDockerName: maps.Clone(k.byDockerName)}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -116,8 +116,9 @@ func (k volumeKeys) keepsFormerVolume(own, other string, project *compose.Projec
 		return false
 	}
 
-	// Stay with own if two keys would end up sharing one volume, or if an unmounted volume would replace one that is in use.
-	return project.Mounts(other) || (k.isUnmounted[other] && !k.isUnmounted[own])
+	isUsedByAnotherKey := project.Mounts(other) // the two keys would then share one volume
+	wouldDisplaceMounted := k.isUnmounted[other] && !k.isUnmounted[own]
+	return isUsedByAnotherKey || wouldDisplaceMounted
 }
 
 // applyVolumeSettings applies the argument `volumes` to the App's volumes, and gives each the key under which it exists in Incus.
@@ -141,8 +142,8 @@ func (b appBuilder) withVolumeSettings(v renderer.Volume) renderer.Volume {
 	return v
 }
 
-// dropCoveredImageVolumes removes those VOLUMEs of the image below /var/run that the Compose files already mount. Such a duplicate is not obvious:
-// /var/run is a symbolic link, so the Compose mount's path has been rewritten to /run, and only a.WrittenPaths has the original path. Earlier releases
+// dropCoveredImageVolumes removes a VOLUME of the image if the Compose files mount the same path, but that path has been rewritten. That happens below
+// /var/run, which is a symbolic link: the mount's path is then below /run, and only a.WrittenPaths has the original path. Earlier releases
 // missed the duplicate and created the image's volume, so a volume that is already mounted stays.
 //
 // The first composeCount elements of a.Volumes come from the Compose files, and the rest from the image.
