@@ -96,7 +96,7 @@ func checkTarget(t *testing.T, from, target, anchor string) {
 }
 
 func TestLinksInMessagesResolve(t *testing.T) {
-	inMessage := regexp.MustCompile(`\.Manual ?\+ ?"([\w/.-]+)#?([\w-]*)`)
+	inMessage := regexp.MustCompile(`\.ManualURL ?\+ ?"([\w/.-]+)#?([\w-]*)`)
 	found := 0
 	for _, file := range files(t, "internal/*/*.go", "internal/*/*/*.go", "internal/*/*/*/*.go") {
 		for _, match := range inMessage.FindAllStringSubmatch(read(t, file), -1) {
