@@ -99,7 +99,7 @@ func TestShortPlanCutsNoRiskAmongTwentyChanges(t *testing.T) {
 			`overrides.web.config.security.privileged changes from unset to "true"`, "publishes tcp://0.0.0.0:8001", "closes tcp://0.0.0.0:8000")
 
 		unchecked := s.Config
-		s.MustApply(With(unchecked, "overrides", Values{"web": Values{"health": Values{"tcp": Values{"port": 80}}}}))
+		s.MustApply(With(unchecked, "overrides", Values{"web": Values{"health": Values{"exec": Values{"command": []any{"true"}}}}}))
 		shortSays(t, s.ShortUpdate(unchecked), "overrides.web.health changes from set to unset")
 
 		o.Keep(Values{"daily": 7, "monthly": 12})
