@@ -57,7 +57,7 @@ func (c mountChecker) recordVerdict(verdict dataloss.Verdict, m remount) {
 func (f facts) refusalOf(verdict dataloss.Verdict, m remount, oldFile string) error {
 	switch {
 	case verdict == dataloss.RefuseEmpty && m.from.inStackVolume():
-		return emptiedError(m, oldFile, f.stepsToKeep(m))
+		return f.emptiedError(m, oldFile, f.stepsToKeep(m))
 	case verdict == dataloss.RefuseEmpty:
 		return m.refusal("would be empty, but has the data of "+m.from.String()+" now", f.importSteps(m))
 	case verdict == dataloss.RefuseOutdated:
@@ -66,7 +66,7 @@ func (f facts) refusalOf(verdict dataloss.Verdict, m remount, oldFile string) er
 		arrives := path.Join(f.storageOf(m.to.volume).ImportFrom, m.to.folder)
 		return m.refusal(fmt.Sprintf("would get %s, but has %s now", arrives, m.from.folder), f.importSteps(m))
 	case verdict == dataloss.RefuseDropped:
-		return f.builder.droppedError(m, oldFile)
+		return f.droppedError(m, oldFile)
 	}
 	return nil
 }
@@ -87,15 +87,15 @@ func (f facts) outdatedError(m remount) error {
 }
 
 // droppedError returns the error for a path with data that the old image declares as a VOLUME and the new image does not.
-func (b appBuilder) droppedError(m remount, oldFile string) error {
+func (f facts) droppedError(m remount, oldFile string) error {
 	if m.from.inSharedStorage {
 		return m.refusal("is no VOLUME of the new image, but has the data of "+m.from.sharedPath(),
 			fmt.Sprintf("mount a volume with the key %s where the new image has its data", path.Base(m.from.sharedPath())))
 	}
-	if b.isInReplicaVolume(m.from) {
-		return emptiedError(m, oldFile, "keep the previous image, because the new one has no VOLUME there")
+	if f.builder.isInReplicaVolume(m.from) {
+		return f.emptiedError(m, oldFile, "keep the previous image, because the new one has no VOLUME there")
 	}
-	return emptiedError(m, oldFile, stepsToNameVolume(m))
+	return f.emptiedError(m, oldFile, stepsToNameVolume(m))
 }
 
 // refusal returns an error that states the problem with the mount, the steps to keep the data, and how to start without the data.
@@ -105,10 +105,16 @@ func (m remount) refusal(problem, steps string) error {
 }
 
 // emptiedError returns the error for a mount that would be empty although its current volume contains files. oldFile is one of those files.
-func emptiedError(m remount, oldFile, steps string) error {
-	return fmt.Errorf("%w: %s would be empty, but has data now, such as %s in %s. To keep using the data, %s. "+
+func (f facts) emptiedError(m remount, oldFile, steps string) error {
+	data := fmt.Sprintf("%s in %s", oldFile, m.from)
+	// start_empty applies to all replicas of the service, so the user has to know about the data of each one.
+	if others := f.deployed.otherReplicasVolumes(m.from.storageName()); len(others) > 0 {
+		data += ". This also concerns the other replicas, whose data is in " + inventory.Joined(others)
+	}
+
+	return fmt.Errorf("%w: %s would be empty, but has data now, such as %s. To keep using the data, %s. "+
 		"To start without it, set overrides = { %q = { start_empty = [%[2]q] } }; the old volume is kept",
-		inventory.ErrRefused, m.mountPath, oldFile, m.from, steps, m.service)
+		inventory.ErrRefused, m.mountPath, data, steps, m.service)
 }
 
 // stepsToKeep returns the instructions for getting the data of the old volume into the new mount.

@@ -65,6 +65,23 @@ func (d deployed) findVolume(name string) (volume.Stored, bool) {
 	return volume.Stored{}, false
 }
 
+// otherReplicasVolumes returns the names of the volumes that a service's other replicas have in place of the named volume. It returns nil unless that
+// is a per-replica volume.
+func (d deployed) otherReplicasVolumes(name string) (names []string) {
+	own, _ := d.findVolume(name)
+	if own.Config[app.KeyReplica] == "" {
+		return nil
+	}
+
+	for _, other := range d.dataHistory.Volumes {
+		hasSameRole := other.Config[app.KeyApp] == own.Config[app.KeyApp] && other.Config[app.KeyVolume] == own.Config[app.KeyVolume]
+		if hasSameRole && other.Name != name {
+			names = append(names, other.Name)
+		}
+	}
+	return names
+}
+
 // fileTreeOf returns the handle for reading files from the volume of a location.
 func (d deployed) fileTreeOf(at location) incus.FileTree {
 	stored, _ := d.findVolume(at.storageName())

@@ -48,6 +48,9 @@ func TestNoEditGivesAPathAnEmptyVolume(t *testing.T) {
 
 			s.Keeps(one.after)
 			Says(t, s.Apply(s.Config), "Change refused", one.path+" would be empty", "/rows in volume shop-", "start_empty")
+			if one.before == TwoReplicas { // start_empty leaves the data of both replicas behind
+				Says(t, s.Plan(s.Config).Diagnostics, "Change refused", "shop-web-0-web-data", "shop-web-1-web-data")
+			}
 			if !one.needsInstance {
 				s.MustNot("destroy", s.Destroy())
 				s.TestResource = s.Stack()
