@@ -76,8 +76,7 @@ func (r *run) outputOf(ctx context.Context, instance string, cause error) string
 	if health.HasExited(cause) {
 		return r.instances.OutputAtExit(ctx, instance)
 	}
-	const fromCloudInit = false
-	return r.instances.LastOutput(ctx, instance, fromCloudInit)
+	return r.instances.OutputSince(ctx, instance, r.began)
 }
 
 // asFailure converts an error into a Failure that says what failed and why. It leaves Failure.Now and the advice empty.

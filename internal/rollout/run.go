@@ -26,6 +26,7 @@ import (
 type run struct {
 	*scope
 	id      string // ID of this apply, stored on the instances and volumes that it creates
+	began   time.Time
 	group   *group
 	want    plan.Request
 	kind    renderer.Renderer // the App type
@@ -64,6 +65,7 @@ func (e *Engine) newRun(ctx context.Context, want plan.Request, kind renderer.Re
 		want.App = want.App.WithReplicas(now)
 	}
 	r := &run{scope: e.newScope(want.App.Name), id: e.runID(), want: want, kind: kind, plan: p, seen: seen, site: at, turn: e.newScheduleEntry(want)}
+	r.began = e.Clock.Now()
 	r.instances.StopTimeout = want.App.Lifecycle.StopTimeout
 	env := e.volumeEnv(r.id, r.warn)
 	env.Note = r.addWarnings

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
@@ -23,14 +24,27 @@ import (
 // consoleTries limits the attempts to read an instance's console log. Incus 7.0 rejects the request while the instance is stopping.
 const consoleTries = 5
 
-// The values of readLog's parameter skipRuns.
-const (
-	latestRun   = 0
-	previousRun = 1
+// runChoice selects one run of a container among its log files.
+type runChoice struct {
+	skip  int       // how many of the newest runs to ignore
+	since time.Time // runs that began earlier are ignored too
+}
+
+var (
+	latestRun   = runChoice{}
+	previousRun = runChoice{skip: 1}
 )
+
+// restartMark separates the output of two runs.
+const restartMark = "(restarted)"
 
 // LastOutput returns the last lines of an instance's output, or of its cloud-init log. It returns "" if it can't read them.
 func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool) string {
+	return Excerpt(ctx, instance, c.readOutput(ctx, instance, cloudInit))
+}
+
+// readOutput returns the recent output of an instance's latest run, or its cloud-init log, without masking secrets.
+func (c *Client) readOutput(ctx context.Context, instance string, cloudInit bool) string {
 	read := c.Incus.GetInstanceConsole
 	if cloudInit {
 		read = func(ctx context.Context, instance string) (string, error) {
@@ -61,9 +75,8 @@ func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool
 	err = errors.Join(err, logErr)
 	if output == "" && err != nil {
 		c.Log(ctx, "could not read the output of an instance", map[string]any{"instance": instance, "error": err.Error()})
-		return ""
 	}
-	return Excerpt(ctx, instance, output)
+	return output
 }
 
 // OutputAtExit is like LastOutput, for a container whose program has exited. If Incus has restarted the container, the console only shows the new
@@ -72,16 +85,36 @@ func (c *Client) OutputAtExit(ctx context.Context, instance string) string {
 	const cloudInit = false
 	console := c.LastOutput(ctx, instance, cloudInit) // read this first, because Incus may restart the container at any moment
 
-	ctx, stop := context.WithTimeout(ctx, retry.OutputTimeout)
-	defer stop()
-	ended, err := c.readLog(ctx, instance, previousRun)
-	if err != nil {
-		c.Log(ctx, "could not read the log of an instance", map[string]any{"instance": instance, "error": err.Error()})
-	}
+	ended := c.tryReadLog(ctx, instance, previousRun)
 	if ended == "" {
 		return console
 	}
 	return Excerpt(ctx, instance, ended)
+}
+
+// OutputSince is like LastOutput, for a container that may be in a crash loop. Its latest run may not have reached the error yet, so the result also
+// covers the previous run, unless that began before since.
+func (c *Client) OutputSince(ctx context.Context, instance string, since time.Time) string {
+	const cloudInit = false
+	output := c.readOutput(ctx, instance, cloudInit)
+
+	since = since.Truncate(time.Second) // the name of a log file has only whole seconds
+	if previous := c.tryReadLog(ctx, instance, runChoice{skip: 1, since: since}); previous != "" {
+		output = strings.TrimSpace(previous) + "\n" + restartMark + "\n" + output
+	}
+	return Excerpt(ctx, instance, output)
+}
+
+// tryReadLog is readLog with a timeout. It only logs an error, because the output is an addition to the report of another failure.
+func (c *Client) tryReadLog(ctx context.Context, instance string, choice runChoice) string {
+	ctx, stop := context.WithTimeout(ctx, retry.OutputTimeout)
+	defer stop()
+
+	output, err := c.readLog(ctx, instance, choice)
+	if err != nil {
+		c.Log(ctx, "could not read the log of an instance", map[string]any{"instance": instance, "error": err.Error()})
+	}
+	return output
 }
 
 // LoggedOutput returns the end of a running container's log, or "" if the log cannot be read. Unlike LastOutput, it does not empty the console. It
@@ -91,12 +124,12 @@ func (c *Client) LoggedOutput(ctx context.Context, instance string) string {
 	return output
 }
 
-// readLog returns the end of the log of a running container's latest run, or "" if there is no log. It ignores the newest skipRuns runs, and runs in
-// which the launcher (the provider's program that starts the container's software) has only announced a restart delay.
+// readLog returns the end of the log of a running container's chosen run, or "" if there is no such log. It passes over runs in which the launcher (the
+// provider's program that starts the container's software) has only announced a restart delay.
 //
 // The log is more reliable than the console. In Incus 7.0.2, reading a long console output sometimes fails with "message too long", and even a failed
 // read empties the console.
-func (c *Client) readLog(ctx context.Context, instance string, skipRuns int) (string, error) {
+func (c *Client) readLog(ctx context.Context, instance string, choice runChoice) (string, error) {
 	const consoleSize = 128 << 10
 	raw, _, err := c.Incus.GetInstance(ctx, instance)
 	if err != nil || !raw.Running() || raw.Devices[app.LogDevice] == nil {
@@ -113,10 +146,11 @@ func (c *Client) readLog(ctx context.Context, instance string, skipRuns int) (st
 	names, err := files.Glob(launcher.LogFolder + "/*.log")
 	names = slices.DeleteFunc(names, func(name string) bool {
 		run, isRun := launcher.ParseRun(path.Base(name))
-		return !isRun || run.Generation != tags.Generation // the volume also has the logs of the instances that this one has replaced
+		isOwn := isRun && run.Generation == tags.Generation // the volume also has the logs of the instances that this one has replaced
+		return !isOwn || run.Start.Before(choice.since)
 	})
 	slices.Sort(names)
-	names = names[:max(0, len(names)-skipRuns)]
+	names = names[:max(0, len(names)-choice.skip)]
 
 	for _, name := range slices.Backward(names) {
 		if output, err := files.ReadEnd(name, consoleSize); err != nil || !launcher.IsOnlyPause(output) {

@@ -4,7 +4,9 @@ package acceptance_test
 
 import (
 	"context"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
@@ -43,4 +45,8 @@ func TestOfficialLongOutputOutlivesAReadOfTheConsole(t *testing.T) {
 	await(t, "loud-web is restarted", func() bool { return s.startOf("loud-web").After(first) })
 	s.eventually("loud-web", "echo 'starting again' | tee /dev/console", func(out string) bool { return out == "starting again" })
 	says(t, instances.OutputAtExit(t.Context(), "loud-web"), "30000", "no such table")
+	says(t, instances.OutputSince(t.Context(), "loud-web", first.Add(-time.Minute)), "no such table", "(restarted)", "starting again")
+	if output := instances.OutputSince(t.Context(), "loud-web", s.startOf("loud-web")); strings.Contains(output, "no such table") {
+		t.Errorf("the output since the restart includes the earlier run:\n%s", output)
+	}
 }

@@ -2,10 +2,12 @@ package stacks_test
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -65,6 +67,28 @@ func TestErrorQuotesTheStartThatHasExitedAndNotTheNextOne(t *testing.T) {
 	}
 
 	Says(t, s.Apply(s.Tag("1.1.0")), "Rolled back", "was restarted after it had become healthy", "file is not a database")
+}
+
+func TestTimeoutJustAfterARestartQuotesThePreviousStart(t *testing.T) {
+	t.Parallel()
+	s := RunningShop(t)
+	s.Incus.OnConsole = func(string) string { return "starting again" }
+	writeLogs := sync.OnceFunc(func() {
+		s.Edit("shop-web", func(i *incus.Instance) { i.Devices[app.LogDevice] = map[string]string{"type": "none"} })
+		for age, output := range map[time.Duration]string{0: "file is not a database", -time.Second: "starting again"} {
+			began := s.Clock.Now().Add(-age).Unix()
+			s.Incus.Append("shop-web", fmt.Sprint(launcher.LogFolder, "/", began, launcher.RunSuffix(1, "1.1.0")), output)
+		}
+	})
+	s.Incus.OnExec = func(_ context.Context, c incustest.Command) (incus.ExecResult, error) {
+		if c.Instance != "shop-web" || s.ConfigOf(c.Instance)[app.KeyVersion] != "1.1.0" {
+			return incus.ExecResult{}, nil
+		}
+		writeLogs()
+		return incus.ExecResult{ExitCode: 1}, nil
+	}
+
+	Says(t, s.Apply(s.Tag("1.1.0")), "Rolled back", "was not ready within", "file is not a database\n(restarted)\nstarting again")
 }
 
 func TestRetriesOfAHealthcheckCutNoMigrationShort(t *testing.T) {
