@@ -16,10 +16,10 @@ var tables = []table{
 			"plan_rolling.go changesReplicas asksToRoll whyCannotRoll exclusiveDevice whyNotRolling wantsRolling", "plan_writers.go canShareMounts",
 		},
 		excuses: map[string]string{
-			`passOnStrategy: s.Want.StartsFirst() is true`: "any other service gets the same plan again",
-			`keepsImage: s.existing != nil is true`:        "whyRestorePoint has already returned for a new service",
-			`canWriteData: s.Removed() is false`:           "no service reaches one that the file no longer has",
-			`wantsRolling: s.asksToRoll() is true`:         "whyNotRolling asks the same",
+			`passOnStrategy: isRolled is true`:      "any other service gets the same plan again",
+			`keepsImage: s.existing != nil is true`: "whyRestorePoint has already returned for a new service",
+			`canWriteData: s.Removed() is false`:    "no service reaches one that the file no longer has",
+			`wantsRolling: s.asksToRoll() is true`:  "whyNotRolling asks the same",
 		},
 	},
 	{
