@@ -38,6 +38,17 @@ func (b Backup) awaitIdle(ctx context.Context, a backup.Agent) error {
 	return errors.Join(a.Tidy(ctx), instances.Start(ctx, a.Name))
 }
 
+// stopAndTidy stops an agent if it runs, and cleans up after a backup that a stop has interrupted.
+func (b Backup) stopAndTidy(ctx context.Context, a backup.Agent) (err error) {
+	if a.Running() {
+		a, err = b.stop(ctx, a)
+		if err != nil {
+			return err
+		}
+	}
+	return a.Tidy(ctx)
+}
+
 // stop stops an agent, and returns it with its instance read again from the server.
 func (b Backup) stop(ctx context.Context, a backup.Agent) (backup.Agent, error) {
 	const isVM = false

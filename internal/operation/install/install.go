@@ -96,10 +96,11 @@ func (b Backup) Apply(ctx context.Context, isNew bool) (instances []string, warn
 // prepare makes sure that no backup is running on the node, registers a new certificate, and returns the request for the new agent.
 func (b Backup) prepare(ctx context.Context, p placement) (want plan.Request, err error) {
 	for _, a := range p.existingAgents {
-		if a.Running() {
+		if a.Running() && a.Config[app.KeyPhase] != string(app.Candidate) {
 			err = b.awaitIdle(ctx, a)
 		} else {
-			err = a.Tidy(ctx) // clean up after a backup that the stop has interrupted
+			// A candidate is from an interrupted apply. It may lack its files, so it can't be asked whether it is idle.
+			err = b.stopAndTidy(ctx, a)
 		}
 		if err != nil {
 			return want, err

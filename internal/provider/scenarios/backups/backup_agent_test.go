@@ -171,6 +171,21 @@ func TestANewProviderReplacesItsAgentAndNothingElse(t *testing.T) {
 	}
 }
 
+func TestAgentIsCreatedAfterAKillAndAReboot(t *testing.T) {
+	t.Parallel()
+	setUp := func(t *testing.T) *Offsite { return NewShop(t).NewOffsite(backuptest.NewRepository()) }
+	AfterEachWrite(t, 1, setUp, func(o *Offsite, write int) bool {
+		if !o.KilledAt(write, o.Config) {
+			return true
+		}
+
+		o.Must(o.Incus.Reboot())
+		o.MustApply(o.Config)
+		o.MustBeSettled(o.Config)
+		return false
+	})
+}
+
 func TestPlanNoticesSecretsThatTheAgentLacks(t *testing.T) {
 	t.Parallel()
 	const password, key, file = "RESTIC_PASSWORD", "AWS_SECRET_ACCESS_KEY", "/root/.ssh/id_ed25519"
