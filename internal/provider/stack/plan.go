@@ -201,16 +201,21 @@ func (r *Resource) announceNewServices(c stack.Change, memory stack.PrivateState
 	}
 }
 
+// nameInUse is the title of the messages about the creation of a stack that exists already.
+const nameInUse = "Name in use"
+
 // reviewChange returns all warnings and errors of a change, including those from checks on the server.
 func (r *Resource) reviewChange(ctx context.Context, c stack.Change, next, state *model) (app.Warnings, diag.Diagnostics) {
 	warnings := slices.Concat(c.Warnings, c.AllWarnings())
 	found, diags := r.checkOnServer(ctx, c, next, state)
-	// With -replace, Terraform plans both an update and a creation. If the creation is refused, drop the change's own warnings, which Terraform would show
-	// next to those of the update, under the same titles.
-	if state == nil && c.Replaced && diags.HasError() {
-		warnings = nil
-	}
 	warnings.Add(found...)
+
+	// With -replace, Terraform plans both an update and a creation. If the creation is refused, drop its other warnings, which Terraform would show
+	// next to those of the update, under the same titles.
+	conflict := slices.IndexFunc(warnings, func(w app.Warning) bool { return w.Title == nameInUse })
+	if conflict >= 0 && diags.HasError() {
+		warnings = app.Warnings{warnings[conflict]}
+	}
 
 	// Unattended means that only a moved image tag causes the update. Report errors as warnings then, because an error would also block other resources,
 	// and a destroy.
@@ -283,7 +288,7 @@ func (r *Resource) diagnoseCheckError(ctx context.Context, name string, err erro
 	text := fmt.Sprintf("Stack %q: %s\n\nNothing was changed.", name, outcome.Cause(err))
 	switch {
 	case errors.Is(err, inventory.ErrExists):
-		return diag.NewErrorDiagnostic("Name in use", text)
+		return diag.NewErrorDiagnostic(nameInUse, text)
 	case errors.Is(err, inventory.ErrRefused):
 		return outcome.Refusal("%s", text)
 	}
@@ -311,7 +316,7 @@ func (r *Resource) checkOnServer(ctx context.Context, c stack.Change, next, stat
 	work, err := c.Inspect(ctx, r.Connection.Reader, r.Connection.Client)
 	// A name conflict is only a warning, because the same apply may destroy the existing stack first.
 	if state == nil && errors.Is(err, inventory.ErrExists) {
-		work.Warnings.Addf("Name in use", "unless this plan replaces it, the apply fails: %s", outcome.Cause(err))
+		work.Warnings.Addf(nameInUse, "unless this plan replaces it, the apply fails: %s", outcome.Cause(err))
 		return work.Warnings, r.checkReplacement(ctx, c, next)
 	}
 	if err != nil {

@@ -28,6 +28,9 @@ func TestReplacementRefusesWhatOnlyAnUpdateCan(t *testing.T) {
 	} {
 		Says(t, c.resource.Replace(c.config), "Change refused", "Only an update can "+c.what, "without -replace")
 		Says(t, c.resource.PlanSuccessor(c.config, nil).Diagnostics, "Change refused", c.what, "terraform untaint")
+		if c.resource != r { // the plan of the update has shown the other warnings
+			HasTitles(t, c.resource.Replace(c.config), "Change refused", "Name in use")
+		}
 		if c.resource != r && !strings.Contains(c.what, "new image") {
 			Says(t, c.resource.PlanSuccessor(With(c.config, "contents", Later{}), nil).Diagnostics, "Change refused", c.what)
 		}
