@@ -83,7 +83,9 @@ func (l *life) revertRejectedChanges(run Run) (done bool) {
 	for _, m := range run.errors() {
 		w := l.home.find(m.Resource)
 		former := cmp.Or(l.fallback[m.Resource], l.applied[m.Resource]) // a workload that was created stopped has no fallback
-		if !isRefusal(m) || w == nil || former == nil {
+		// A stopped service has no replicas, so the provider rejects replicas that share a volume only when the user starts them.
+		isRejected := isRefusal(m) || strings.Contains(m.Text, "several replicas would write to")
+		if !isRejected || w == nil || former == nil {
 			continue
 		}
 		l.t.Logf("  the user gives up the changes of %s", w.name)
