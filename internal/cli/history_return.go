@@ -119,7 +119,8 @@ func (w restoreInstructions) print(out io.Writer) error {
 		lines = append(lines, fmt.Sprintf("%d. %s", n+1, step))
 	}
 
-	lines = append(lines, "", "What was written since then is lost to the application. The present data first becomes a restore point, so you can undo this.")
+	lines = append(lines, "", "Your other settings stay as they are now.")
+	lines = append(lines, "What was written since then is lost to the application. The present data first becomes a restore point, so you can undo this.")
 	if w.Caution != "" {
 		lines = append(lines, colourize(out, yellow, "CAUTION:")+" "+w.Name+" "+w.Caution+".")
 	}

@@ -125,7 +125,8 @@ func (s *Store) finishExchange(ctx context.Context, client Incus, x exchangeReco
 	}
 
 	s.Warn("Snapshots moved", "the pool can't restore this data in place, so volume %s was replaced with a copy of it. "+
-		"The original is now the volume %s, with all its snapshots and restore points. Delete that volume if you don't need them.", x.Volume, x.Spare)
+		"The original is now the volume %s, with all its snapshots and restore points. "+
+		"Delete that volume when you no longer need them, not even to undo this restore.", x.Volume, x.Spare)
 	return nil
 }
 
