@@ -1,7 +1,7 @@
 version: "2"
 run:
   build-tags: [lab]
-  timeout: 10m
+  timeout: 30m # a first run beside the builds of `make check` takes five minutes on two fast cores
 linters:
   enable:
     - bodyclose
