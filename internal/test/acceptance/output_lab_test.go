@@ -31,7 +31,8 @@ func TestOfficialLongOutputOutlivesAReadOfTheConsole(t *testing.T) {
 	log := func(_ context.Context, message string, fields map[string]any) { t.Log(message, fields) }
 	instances := instance.Client{Incus: client, Clock: retry.SystemClock{}, Log: log}
 
-	s.inside("loud-web", "{ seq 30000; echo 'no such table'; } >/dev/console; until grep -q 'such table' /.launcher-logs/*; do sleep 1; done")
+	s.inside("loud-web", "{ seq 30000; echo 'no such table'; } >/dev/console")
+	s.prints("loud-web", "grep -q 'such table' /.launcher-logs/* && echo logged", "logged")
 	for range 2 {
 		says(t, instances.LastOutput(t.Context(), "loud-web", false), "30000", "no such table")
 	}
