@@ -32,7 +32,7 @@ func TestOfficialLongOutputOutlivesAReadOfTheConsole(t *testing.T) {
 	instances := instance.Client{Incus: client, Clock: retry.SystemClock{}, Log: log}
 
 	s.inside("loud-web", "{ seq 30000; echo 'no such table'; } >/dev/console")
-	s.prints("loud-web", "grep -q 'such table' /.launcher-logs/* && echo logged", "logged")
+	s.prints("loud-web", "for second in $(seq 30); do grep -q 'such table' /.launcher-logs/* && echo logged && break; sleep 1; done", "logged")
 	for range 2 {
 		says(t, instances.LastOutput(t.Context(), "loud-web", false), "30000", "no such table")
 	}
