@@ -95,8 +95,15 @@ func (u *upgrade) recoverFromRecording() {
 }
 
 // checkOnlyAgentsAndLinksAreReplaced applies the configuration of the earlier provider with the present one, which must change these resources.
+// Unless the upgrade keepsInstances, it only has to succeed.
 func (u *upgrade) checkOnlyAgentsAndLinksAreReplaced(resources ...string) {
 	u.t.Helper()
+	if !u.keepsInstances() {
+		u.now.apply("")
+		u.now.settled()
+		return
+	}
+
 	before := u.processes()
 	if changes := u.plannedChanges(); !slices.Equal(changes, resources) {
 		u.t.Errorf("the upgrade of the provider changes %q, want %q", changes, resources)

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"flag"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -42,6 +43,20 @@ func newUpgrade(s *stage, release string) *upgrade {
 	}
 	now := s.cli()
 	return &upgrade{stage: s, release: release, now: now, earlier: &cli{t: s.t, w: built.In(now.w.Dir)}, earlierDir: built.Dir}
+}
+
+// keepsInstances reports whether the upgrade must leave the instances alone. Of an older release than the latest, only the data has to open.
+func (u *upgrade) keepsInstances() bool { return u.release == recording.Latest }
+
+// plans makes a plan with the present provider, and returns its text. It must be empty if the upgrade keepsInstances.
+func (u *upgrade) plans(arguments ...string) string {
+	u.t.Helper()
+	out, err := u.now.w.Plan(u.t.Context(), arguments...)
+	const hasChanges = 2
+	if out.Code == hasChanges && !u.keepsInstances() {
+		return u.now.expect(hasChanges, out, err)
+	}
+	return u.now.expect(0, out, err)
 }
 
 func (u *upgrade) must(err error) {
@@ -263,6 +278,22 @@ func (u *upgrade) record(name string) {
 		`{"Type":`, "\n"+`{"Type":`, `{"Name":`, "\n"+`{"Name":`, `{"Snapshot":`, "\n"+`{"Snapshot":`, // one line for each object
 	).Replace(string(text))
 	u.must(os.WriteFile(filepath.Join(recordings, u.release, name+".json"), []byte(general+"\n"), 0o644))
+}
+
+// recordCommand writes the JSON that a command of the earlier release prints into a file for the unit tests, if the test runs with -record.
+func (u *upgrade) recordCommand(name string, arguments ...string) {
+	u.t.Helper()
+	if !*record {
+		return
+	}
+
+	w := u.earlier.w
+	command := exec.CommandContext(u.t.Context(), filepath.Join(u.earlierDir, "terraform-provider-homelabops"), append(arguments, "--json")...)
+	command.Dir = w.Dir
+	command.Env = append(w.Command(u.t.Context()).Env, "TERRAFORM="+w.CLI)
+	text, err := command.Output()
+	u.must(err)
+	u.must(os.WriteFile(filepath.Join(recordings, u.release, name+".json"), text, 0o644))
 }
 
 func recordInstance(i incus.Instance) recording.Instance {

@@ -138,10 +138,8 @@ func TestLabUpgradeFromEarlierReleases(t *testing.T) {
 			}
 			u.record("deployed")
 
-			out, err = u.now.w.Plan(t.Context(), "-refresh=false")
-			u.now.expect(0, out, err)
-			out, err = u.now.w.Plan(t.Context())
-			if text := u.now.expect(0, out, err); strings.Contains(text, "eprecated") != (release == "f085d6d") {
+			u.plans("-refresh=false")
+			if text := u.plans(); strings.Contains(text, "eprecated") != (release == "f085d6d") {
 				t.Errorf("only a configuration of f085d6d must get deprecation warnings:\n%s", text)
 			}
 			u.now.apply("")
@@ -157,8 +155,8 @@ func TestLabUpgradeFromEarlierReleases(t *testing.T) {
 					rows = strconv.Itoa(u.lostRows(name))
 				}
 				kind := u.serving(name).Config["user.homelab-ops.type"]
-				t.Logf("| %s | %s (%s) | no changes | %d of %d replaced | %s rows lost |", release, kind, name, replaced, len(before[name]), rows)
-				if replaced > 0 || (rows != "-" && rows != "0") {
+				t.Logf("| %s | %s (%s) | %d of %d replaced | %s rows lost |", release, kind, name, replaced, len(before[name]), rows)
+				if (replaced > 0 && u.keepsInstances()) || (rows != "-" && rows != "0") {
 					t.Errorf("%s: %d instances were replaced, and %s rows lost", name, replaced, rows)
 				}
 			}
@@ -235,6 +233,7 @@ func TestLabUpgradeAfterKilledApply(t *testing.T) {
 		{"27526c9d", "app", "2.0.0-corrupt", "1.0.0"},
 		{"5d182c05", "app", "2.0.0-corrupt", "1.0.0"},
 		{"bb7b1b59", "app", "2.0.0-corrupt", "1.0.0"},
+		{"025ea623", "app", "2.0.0-corrupt", "1.0.0"},
 	}) {
 		t.Run(fmt.Sprint(c.release, "-", c.resource, "-", c.image), func(t *testing.T) {
 			u := newUpgrade(newStage(t, "notes/1.0.0", "notes/"+c.image), c.release)
@@ -275,7 +274,8 @@ func TestLabUpgradeAfterKilledApply(t *testing.T) {
 				u.now.apply(config(c.then))
 				u.now.settled()
 				u.must(u.has(u.serving("notes").Name))
-				if lost := u.lostRows("notes"); lost != 0 || (c.then == "1.0.0" && !slices.Equal(before, u.identities()["notes"])) {
+				mustStay := c.then == "1.0.0" && u.keepsInstances()
+				if lost := u.lostRows("notes"); lost != 0 || (mustStay && !slices.Equal(before, u.identities()["notes"])) {
 					t.Fatalf("killed before write %d: %d rows were lost, or the old instance was replaced", write, lost)
 				}
 				u.now.destroy()

@@ -3,9 +3,6 @@
 package acceptance_test
 
 import (
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"testing"
 
@@ -23,7 +20,7 @@ func TestOfficialUpgradeWithANetworkAndDockersSocket(t *testing.T) {
 			config := u.configIn("site.tf")
 			u.earlier.apply(config)
 			u.now.file("terraform.tfvars", "release = 2\n")
-			u.recordPlan()
+			u.recordCommand("plan", "plan")
 			u.earlier.apply(config)
 			u.record("site")
 			used := []string{u.addressOf("front-0-g1"), u.addressOf("front-1-g1"), u.addressOf("back")}
@@ -46,20 +43,4 @@ func TestOfficialUpgradeWithANetworkAndDockersSocket(t *testing.T) {
 			u.now.destroy()
 		})
 	}
-}
-
-// recordPlan writes the output of the earlier release's `homelabops plan --json` for the unit tests, if the test runs with -record.
-func (u *upgrade) recordPlan() {
-	u.t.Helper()
-	if !*record {
-		return
-	}
-
-	w := u.earlier.w
-	plan := exec.CommandContext(u.t.Context(), filepath.Join(u.earlierDir, "terraform-provider-homelabops"), "plan", "--json")
-	plan.Dir = w.Dir
-	plan.Env = append(w.Command(u.t.Context()).Env, "TERRAFORM="+w.CLI)
-	text, err := plan.Output()
-	u.must(err)
-	u.must(os.WriteFile(filepath.Join(recordings, u.release, "plan.json"), text, 0o644))
 }

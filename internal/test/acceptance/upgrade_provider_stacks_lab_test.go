@@ -98,10 +98,9 @@ func (u *upgrade) returnToRestorePoints(tag *movingTag) {
 	u.record("containers")
 	before := u.identities()
 
-	out, err := u.now.w.Plan(t.Context(), "-refresh=false")
-	u.now.expect(0, out, err)
+	u.plans("-refresh=false")
 	says(t, u.now.applies(config), "was rolled back")
-	if after := u.identities(); !reflect.DeepEqual(before, after) {
+	if after := u.identities(); u.keepsInstances() && !reflect.DeepEqual(before, after) {
 		t.Errorf("the instances have changed from %v to %v", before, after)
 	}
 	serves("2", "first\nsecond")

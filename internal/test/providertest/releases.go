@@ -35,7 +35,8 @@ import (
 )
 
 // This file supports tests of provider upgrades. Replay loads a recording, which holds the Terraform state and the Incus objects that an earlier release
-// created (see package recording), into an in-memory server. The assertions then check that the current provider leaves them alone.
+// created (see package recording), into an in-memory server. The assertions then check that the current provider opens their data, and
+// that it leaves the instances of the latest release alone.
 
 // SetTag sets a key in an instance's config. An empty value removes the key.
 func (w *World) SetTag(instance, key, value string) {
@@ -64,9 +65,9 @@ func WarnsOf(t *testing.T, diagnostics []*tfprotov6.Diagnostic, summary string, 
 }
 
 // StoredAdvice tells the developer what to do if a code change has altered a hash that earlier releases stored on their instances.
-const StoredAdvice = `Upgrading the provider must neither replace nor update an instance, and these hashes decide that.
-Undo the change to what the App type generates, or make it depend on a new argument. If old instances must differ from new ones,
-follow "Change what is stored" in RELEASING.md. Never edit the files in testdata/releases to make this test pass.`
+const StoredAdvice = `An upgrade from the latest release may update an instance only where users gain, and these hashes decide that.
+If they don't gain, undo the change. If they do, expect the update in this test, and add the upgrade step to the changelog.
+Add no code to spare an instance the update. Never edit a recording in testdata/releases to make this test pass.`
 
 // Volume contents for replayed recordings. Replay fills each volume with OwnData. A test writes ChangedData to simulate a candidate's changes.
 const (
@@ -85,6 +86,7 @@ func Replay(t *testing.T, file string) (*World, map[string]*TestResource) {
 	}
 
 	w := NewWorld(t, serverOptionsFor(stored)...)
+	w.mayUpdate = filepath.Base(filepath.Dir(file)) != recording.Latest
 	for _, m := range stored.Members {
 		w.Incus.EditMember(m.ServerName, func(is *incus.ClusterMember) { *is = m })
 	}
@@ -182,7 +184,7 @@ func serverOptionsFor(r recording.Stored) (options []incustest.Option) {
 		}
 	}
 	ofStack := func(v recording.Volume) bool { return v.Config[app.KeyStack] != "" }
-	if len(r.Images) > 0 || slices.ContainsFunc(r.Volumes, ofStack) {
+	if len(r.Images) > 0 || len(r.Backups) > 0 || slices.ContainsFunc(r.Volumes, ofStack) {
 		options = append(options, StackIncus, incustest.WithExtensions("instance_protection_start"))
 	}
 	for _, m := range r.Members {
@@ -347,9 +349,13 @@ func (w *World) replayAgents(client *incus.Client, r recording.Stored) {
 }
 
 // HasReplacedOnlyAgentsAndLinks fails unless the provider's own helper instances have been replaced since before, and no other instance has been
-// replaced or restarted. The helpers are the agents, the monitors, and the links that connect a bridge across nodes.
+// replaced or restarted. The helpers are the agents, the monitors, and the links that connect a bridge across nodes. For an older release
+// than the latest, it checks only the helpers.
 func (w *World) HasReplacedOnlyAgentsAndLinks(before []incus.Instance) {
 	w.T.Helper()
+	if w.mayUpdate {
+		before = slices.DeleteFunc(slices.Clone(before), func(i incus.Instance) bool { return !app.IsAgent(i.Config) && i.Config[app.KeyLink] == "" })
+	}
 	for _, old := range before {
 		current, exists := w.Incus.Instance(old.Name)
 		replaced := current.Config["volatile.uuid"] != old.Config["volatile.uuid"]
@@ -406,17 +412,50 @@ func (w *World) Remembers(stack, service, version string) {
 // WithStacks is the path of the oldest recording that contains stacks.
 const WithStacks = "testdata/releases/4a513180/containers.json"
 
-// MustStayAsItIs fails if a refresh changes the state, or if a plan before or after it has a change.
+// MustStayAsItIs fails if a refresh changes the state, or if a plan before or after it has a change. For an older release than the latest,
+// it only demands MustKeepItsData.
 func (r *TestResource) MustStayAsItIs(name string) {
 	r.T.Helper()
 	config, before := r.Arguments(), r.State
 	r.MustPlanNothing(name+" without a refresh", config)
 	r.MustNot("refresh "+name, r.Refresh())
+	if r.mayUpdate {
+		r.MustKeepItsData(name, config)
+		return
+	}
+
 	differences, _ := before.Diff(r.State)
 	if differences = slices.DeleteFunc(differences, fillsNewAttribute(before)); len(differences) > 0 {
 		r.T.Errorf("the refresh has changed %s: %v", name, differences)
 	}
 	r.MustPlanNothing(name, config)
+}
+
+// MustKeepItsData plans a resource of an earlier release. If the plan has a change, it applies that, and checks that no volume has lost its data.
+func (r *TestResource) MustKeepItsData(name string, config Values) {
+	r.T.Helper()
+	c := r.Plan(config)
+	r.MustNot("plan "+name, c.Diagnostics)
+	if c.Empty(r) {
+		return
+	}
+
+	contents := func() map[string]string {
+		all := map[string]string{}
+		for _, v := range r.Incus.Volumes() {
+			all[v.Location+"/"+v.Name], _ = r.Incus.VolumeContentOn(v.Location, incustest.DefaultPool, v.Name)
+		}
+		return all
+	}
+	before := contents()
+	r.MustApply(config)
+	r.MustBeSettled(config)
+	after := contents()
+	for volume, want := range before {
+		if after[volume] != want {
+			r.T.Errorf("after the update of %s, volume %s has %q, want %q", name, volume, after[volume], want)
+		}
+	}
 }
 
 // fillsNewAttribute returns a function that reports whether a difference merely fills in a computed attribute that an earlier release didn't store.
@@ -439,12 +478,12 @@ func (w *World) EndsAtOnce(name string) {
 	}
 }
 
-// MustPlanNothing checks that the plan is empty.
+// MustPlanNothing checks that the plan is empty. For an older release than the latest, it only has to succeed.
 func (r *TestResource) MustPlanNothing(name string, config Values) {
 	r.T.Helper()
 	c := r.Plan(config)
 	r.MustNot("plan "+name, c.Diagnostics)
-	if differences, _ := r.State.Diff(c.Planned); len(differences) > 0 {
+	if differences, _ := r.State.Diff(c.Planned); len(differences) > 0 && !r.mayUpdate {
 		r.T.Errorf("after an upgrade of the provider, %s would change: %v\n%s", name, differences, StoredAdvice)
 	}
 }

@@ -38,6 +38,8 @@ type World struct {
 	Schema     *tfprotov6.GetProviderSchemaResponse
 	Agents     *backuptest.Agents // set by NewOffsite
 	Replayed   *Offsite           // set by Replay if the recording includes backup agents or monitors
+	// mayUpdate is set by Replay for a release before recording.Latest. Only its data has to open, so an upgrade may update or replace its instances.
+	mayUpdate bool
 }
 
 // ChangesObjects reports whether a request changes anything except locks.

@@ -11,7 +11,10 @@ import (
 )
 
 // Releases lists the commits that users may have deployed with, oldest first. The recordings of each are in a folder in provider/testdata/releases.
-var Releases = []string{"f085d6d", "abcba76", "4a513180", "b3915cf7", "22a7f2de", "27526c9d", "5d182c05", "bb7b1b59"}
+var Releases = []string{"f085d6d", "abcba76", "4a513180", "b3915cf7", "22a7f2de", "27526c9d", "5d182c05", "bb7b1b59", "025ea623"}
+
+// Latest is the last release. An upgrade from it changes an instance only where users gain. Of older releases, only the data has to open.
+var Latest = Releases[len(Releases)-1]
 
 // Subsets of Releases, by the features that they support. A test uses them to skip the releases that lack a feature.
 var (
@@ -31,6 +34,8 @@ var (
 	// WithNetworks lists the releases that also support homelabops_network, the Docker socket, fixed addresses, and the markers that identify the data
 	// in a folder in shared storage.
 	WithNetworks = Releases[7:]
+	// WithClusterBackups lists the releases that also support backups and restore points of replicated databases, and store the layout of an App.
+	WithClusterBackups = Releases[8:]
 )
 
 // Stored is one recording: everything that an earlier release has left in Terraform's state and on a real Incus.

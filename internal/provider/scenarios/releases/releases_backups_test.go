@@ -1,6 +1,7 @@
 package releases_test
 
 import (
+	"strings"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -84,4 +85,17 @@ func forEachRelease(t *testing.T, releases []string, file string, test func(t *t
 			test(t, w, resources)
 		})
 	}
+}
+
+func TestTheRestorePointOfAClusterOpens(t *testing.T) {
+	t.Parallel()
+	forEachRelease(t, recording.WithClusterBackups, "cluster.json", func(t *testing.T, _ *World, resources map[string]*TestResource) {
+		keys := resources["keys"]
+		keys.MustStayAsItIs("keys")
+		upgradeAgent(resources["offsite"])
+		keys.MustStayAsItIs("keys")
+		if details := At(keys.State, "restore_point_details"); !strings.Contains(details, "return") {
+			t.Errorf("the restore point of the return is missing in %s", details)
+		}
+	})
 }

@@ -25,7 +25,7 @@ func deployedBy(release string) string {
 // that connects to a port.
 var readingCommand = regexp.MustCompile(`"command":\["(patroni","--version"|[/a-z-]+/galera/member","status"|sh","-c","export LC_ALL=C\\nhas\(\))`)
 
-func TestEarlierReleasesPlanNoChange(t *testing.T) {
+func TestEarlierReleasesOpen(t *testing.T) {
 	t.Parallel()
 	for _, release := range recording.Releases {
 		t.Run(release, func(t *testing.T) {
@@ -44,6 +44,9 @@ func TestEarlierReleasesPlanNoChange(t *testing.T) {
 			isWrite := func(r incustest.Request) bool { return r.Mutating() && !readingCommand.Match(r.Body) }
 			if n := w.Incus.Count(isWrite); n > 0 {
 				t.Errorf("refresh and plan have sent %d writes", n)
+			}
+			for name, r := range resources {
+				r.MustKeepItsData(name, r.Arguments())
 			}
 			for name, r := range resources {
 				r.MustNot("destroy "+name, r.Destroy())
