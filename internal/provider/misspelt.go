@@ -2,7 +2,9 @@ package provider
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
@@ -12,11 +14,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// misspeltKeys wraps a provider server to warn about unknown keys in nested arguments. Terraform silently drops such keys before the provider sees them,
+// misspeltKeys wraps a provider server to refuse unknown keys in nested arguments. Terraform silently drops such keys before the provider sees them,
 // so package spelling looks for them in the configuration's files.
 //
-// An unknown key is not an error, because earlier releases accepted it. An error would break existing configurations, even in the apply that recovers a
-// lost server.
+// The validation only warns, and the plan refuses. Terraform validates before every command, so an error there would also block the refresh, the destroy
+// and the recovery of a resource that an earlier release has deployed with such a key.
 type misspeltKeys struct {
 	tfprotov6.ProviderServer
 	configuration func() *spelling.Configuration
@@ -47,46 +49,95 @@ func (s misspeltKeys) ValidateResourceConfig(
 	}
 
 	keys, err := s.findUnknownKeys(req.TypeName, req.Config)
-	for _, key := range keys {
-		resp.Diagnostics = append(resp.Diagnostics, unknownKeyWarning(key))
-	}
+	resp.Diagnostics = append(resp.Diagnostics, describeUnknownKeys(keys, tfprotov6.DiagnosticSeverityWarning)...)
 	return resp, err
+}
+
+// PlanResourceChange implements tfprotov6.ProviderServer.
+func (s misspeltKeys) PlanResourceChange(ctx context.Context, req *tfprotov6.PlanResourceChangeRequest) (*tfprotov6.PlanResourceChangeResponse, error) {
+	keys, err := s.findUnknownKeys(req.TypeName, req.Config)
+	if err != nil {
+		return nil, err
+	}
+	if len(keys) > 0 && !s.toleratesUnknownKeys(req) {
+		return &tfprotov6.PlanResourceChangeResponse{Diagnostics: describeUnknownKeys(keys, tfprotov6.DiagnosticSeverityError)}, nil
+	}
+
+	resp, err := s.ProviderServer.PlanResourceChange(ctx, req)
+	if err != nil || len(keys) > 0 {
+		return resp, err
+	}
+	private := decodePrivate(resp.PlannedPrivate)
+	private[hadNoUnknownKey] = []byte("true")
+	resp.PlannedPrivate, err = json.Marshal(private)
+	return resp, err
+}
+
+// hadNoUnknownKey is a key of the private state. It is set once a resource has been applied without unknown keys, so that any such key is new. A new
+// unknown key is an edit, although it changes nothing that Terraform sends.
+const hadNoUnknownKey = "spelling"
+
+// decodePrivate decodes a private state, which the plugin framework stores as a JSON object.
+func decodePrivate(encoded []byte) map[string][]byte {
+	var private map[string][]byte
+	if json.Unmarshal(encoded, &private) != nil || private == nil { // a new resource has none
+		return map[string][]byte{}
+	}
+	return private
+}
+
+// toleratesUnknownKeys reports whether a plan restores a backup, or leaves a resource as it was deployed with its unknown keys.
+func (s misspeltKeys) toleratesUnknownKeys(req *tfprotov6.PlanResourceChangeRequest) bool {
+	prior, _ := s.argumentsOf(req.TypeName, req.PriorState)
+	proposed, _ := s.argumentsOf(req.TypeName, req.ProposedNewState)
+	if len(prior) == 0 {
+		var backup map[string]tftypes.Value
+		return proposed["backup"].As(&backup) == nil && !backup["restore"].IsNull()
+	}
+
+	schemas, _ := s.schemas()
+	isEdited := slices.ContainsFunc(schemas.ResourceSchemas[req.TypeName].Block.Attributes, func(a *tfprotov6.SchemaAttribute) bool {
+		return !a.WriteOnly && !proposed[a.Name].Equal(prior[a.Name])
+	})
+	return !isEdited && decodePrivate(req.PriorPrivate)[hadNoUnknownKey] == nil
+}
+
+// argumentsOf decodes the configuration or the state of a resource. The result is empty if the value is null or unknown.
+func (s misspeltKeys) argumentsOf(resource string, encoded *tfprotov6.DynamicValue) (arguments map[string]tftypes.Value, err error) {
+	schemas, err := s.schemas()
+	if err != nil || encoded == nil || schemas.ResourceSchemas[resource] == nil {
+		return nil, err
+	}
+	value, err := encoded.Unmarshal(schemas.ResourceSchemas[resource].ValueType())
+	if err != nil {
+		return nil, fmt.Errorf("could not decode a %s: %w", resource, err)
+	}
+	_ = value.As(&arguments) // fails for an unknown value
+	return arguments, nil
 }
 
 // findUnknownKeys returns the unknown keys of the resource whose configuration is encoded. It ignores arguments that are null in that configuration.
 // resource is a type name such as "homelabops_app".
 func (s misspeltKeys) findUnknownKeys(resource string, encoded *tfprotov6.DynamicValue) ([]spelling.Key, error) {
-	schemas, err := s.schemas()
-	if err != nil || schemas.ResourceSchemas[resource] == nil {
+	config, err := s.argumentsOf(resource, encoded)
+	if len(config) == 0 {
 		return nil, err
 	}
-	schema := schemas.ResourceSchemas[resource]
-	value, err := encoded.Unmarshal(schema.ValueType())
-	if err != nil {
-		return nil, fmt.Errorf("could not decode a %s: %w", resource, err)
-	}
 
-	var (
-		config map[string]tftypes.Value
-		name   string
-		found  []spelling.Key
-	)
-	if value.As(&config) != nil || len(config) == 0 {
-		return nil, nil //nolint:nilerr // an unknown resource has no arguments
-	}
+	var name string
 	_ = config["name"].As(&name) // name stays empty if its value is unknown
-	for _, key := range s.configuration().UnknownKeys(resource, name, schema.Block.Attributes) {
-		if !config[key.Argument].IsNull() {
-			found = append(found, key)
-		}
-	}
-	return found, nil
+	schemas, _ := s.schemas()
+	keys := s.configuration().UnknownKeys(resource, name, schemas.ResourceSchemas[resource].Block.Attributes)
+	return slices.DeleteFunc(keys, func(key spelling.Key) bool { return config[key.Argument].IsNull() }), nil
 }
 
-func unknownKeyWarning(key spelling.Key) *tfprotov6.Diagnostic {
-	return &tfprotov6.Diagnostic{
-		Severity: tfprotov6.DiagnosticSeverityWarning, Summary: "Unknown key", Attribute: tftypes.NewAttributePath().WithAttributeName(key.Argument),
-		Detail: fmt.Sprintf("%s: %s has no key %q, so that key has no effect. Correct or remove it. %s",
-			key.Where, key.In, key.Name, renderer.Suggestion(key.Name, key.Valid, "keys")),
+func describeUnknownKeys(keys []spelling.Key, severity tfprotov6.DiagnosticSeverity) (all []*tfprotov6.Diagnostic) {
+	for _, key := range keys {
+		all = append(all, &tfprotov6.Diagnostic{
+			Severity: severity, Summary: "Unknown key", Attribute: tftypes.NewAttributePath().WithAttributeName(key.Argument),
+			Detail: fmt.Sprintf("%s: %s has no key %q, so that key can have no effect. Correct or remove it. %s",
+				key.Where, key.In, key.Name, renderer.Suggestion(key.Name, key.Valid, "keys")),
+		})
 	}
+	return all
 }

@@ -6,13 +6,13 @@ import (
 	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
-func TestAMisspeltKeyIsAWarning(t *testing.T) {
+func TestAMisspeltKeyIsRefused(t *testing.T) {
 	t.Parallel()
 	s := NewShop(t)
 	for _, one := range []struct {
 		*TestResource
 		config            Values // as Terraform sends it
-		argument, warning string
+		argument, message string
 	}{
 		{s.TestResource, s.Config, "rollout = { rehearsal = true }", `rollout has no key "rehearsal"`},
 		{s.TestResource, With(s.Config, "backup", Values{"to": "default/b"}), `backup = { to = "default/b", drill = "30d" }`, "drill_every"},
@@ -22,17 +22,36 @@ func TestAMisspeltKeyIsAWarning(t *testing.T) {
 		{s.Machine(), Nas(Probed), `health = { exec = { command = ["healthy"], usr = "a" } }`, `health.exec has no key "usr"`},
 	} {
 		one.Declares(one.config, one.argument)
-		WarnsOf(t, one.Validate(one.config), "Unknown key", "main.tf:3", one.warning)
+		WarnsOf(t, one.Validate(one.config), "Unknown key", "main.tf:3", one.message)
+		Says(t, one.Apply(one.config), "Unknown key", "main.tf:3", one.message)
 	}
 }
 
-func TestAConfigurationWithAMisspeltKeyKeepsWorking(t *testing.T) {
+const misspeltRollout = `rollout = { min_healthy_time = "2s", rehearsal = true }`
+
+func TestAMisspeltKeyIsRefusedAlthoughItChangesNothing(t *testing.T) {
+	t.Parallel()
+	s := RunningShop(t)
+	s.Declares(s.Config, `rollout = { min_healthy_time = "2s" }`)
+	s.MustApply(s.Tag("1.1.0"))
+	s.Declares(s.Config, misspeltRollout)
+	Says(t, s.Plan(s.Tag("1.1.0")).Diagnostics, "Unknown key", `Did you mean "rehearse"?`)
+}
+
+func TestAResourceThatWasDeployedWithAMisspeltKeyWorksUntilItsNextEdit(t *testing.T) {
+	t.Parallel()
+	s := RunningShop(t) // by a provider that doesn't read the configuration's files
+	s.Declares(s.Config, misspeltRollout)
+	s.MustNot("refresh", s.Refresh())
+	s.MustBeSettled(s.Config)
+	Says(t, s.Plan(s.Tag("1.1.0")).Diagnostics, "Unknown key", `Did you mean "rehearse"?`)
+	s.MustNot("destroy", s.Destroy())
+}
+
+func TestAMisspeltKeyDoesNotBlockARecovery(t *testing.T) {
 	t.Parallel()
 	s := NewShop(t)
-	s.Declares(s.Config, `rollout = { min_healthy_time = "2s", rehearsal = true }`)
-	WarnsOf(t, s.Validate(s.Config), "Unknown key", `Did you mean "rehearse"?`)
-	s.MustApply(s.Config)
-	s.MustBeSettled(s.Config)
-	s.MustApply(s.Tag("1.1.0"))
-	s.MustNot("destroy", s.Destroy())
+	s.Declares(s.Config, misspeltRollout)
+	Says(t, s.Plan(BackedUp(s.Config)).Diagnostics, "Unknown key")
+	s.MustNot("plan", s.Plan(BackedUp(s.Config, "restore", "latest")).Diagnostics)
 }

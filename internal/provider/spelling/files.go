@@ -27,17 +27,27 @@ type block struct {
 	kind      string // the resource type, such as "homelabops_app"
 	name      string // the value of the argument "name"; empty unless it is a constant
 	arguments hcl.Attributes
-	locals    hcl.Attributes // the local values of the block's module
+	names     names // of the block's module
+}
+
+// names holds the definitions of a module's local values and variables, keyed by references such as "local.backup" and "var.backup".
+type names map[string]definition
+
+// definition is an expression, together with the names of the module in which it is written.
+type definition struct {
+	expression hcl.Expression
+	names      names
 }
 
 var topLevel = &hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{
 	{Type: "resource", LabelNames: []string{"type", "name"}}, {Type: "module", LabelNames: []string{"name"}}, {Type: "locals"},
+	{Type: "variable", LabelNames: []string{"name"}},
 }}
 
 // Read reads the configuration whose root module is in folder. It skips files that it can't read or parse, because Terraform reports those.
 func Read(folder string) *Configuration {
 	c := &Configuration{}
-	c.readModule(installedModules(folder), "", folder)
+	c.readModule(installedModules(folder), "", folder, block{})
 	return c
 }
 
@@ -63,23 +73,29 @@ func resolvePath(folder, path string) string {
 }
 
 // readModule adds the resource blocks of the module in folder and of the modules that it calls. modules is the result of installedModules, and key is the
-// module's key in it, or "" for the root module.
-func (c *Configuration) readModule(modules map[string]string, key, folder string) {
-	locals := hcl.Attributes{}
+// module's key in it, or "" for the root module. call is the block that calls the module.
+func (c *Configuration) readModule(modules map[string]string, key, folder string, call block) {
+	own := names{}
 	for _, b := range BlocksIn(folder, topLevel) {
 		// JustAttributes reports an error for nested blocks such as lifecycle, but still returns the attributes.
 		arguments, _ := b.Body.JustAttributes()
 		switch b.Type {
 		case "locals":
 			for name, one := range arguments {
-				locals[name] = one
+				own["local."+name] = definition{one.Expr, own}
+			}
+		case "variable":
+			// A variable with a type has the keys that its module has chosen, whatever the caller writes.
+			isUntyped := arguments["type"] == nil || hcl.ExprAsKeyword(arguments["type"].Expr) == "any"
+			if given := call.arguments[b.Labels[0]]; given != nil && isUntyped {
+				own["var."+b.Labels[0]] = definition{given.Expr, call.names}
 			}
 		case "module":
 			if child := strings.TrimPrefix(key+"."+b.Labels[0], "."); child != key && modules[child] != "" {
-				c.readModule(modules, child, modules[child])
+				c.readModule(modules, child, modules[child], block{arguments: arguments, names: own})
 			}
 		default:
-			found := block{kind: b.Labels[0], arguments: arguments, locals: locals}
+			found := block{kind: b.Labels[0], arguments: arguments, names: own}
 			if name := arguments["name"]; name != nil {
 				found.name = constantString(name.Expr)
 			}

@@ -11,7 +11,7 @@ import (
 )
 
 // This file compares the object literals in a resource block with the resource's schema. It doesn't evaluate expressions, but looks for literals inside
-// conditionals, `for` expressions, local values and functions such as merge.
+// conditionals, `for` expressions, local values, the variables of modules, and functions such as merge.
 
 // Key is a key in a nested argument that the schema doesn't have, and that Terraform therefore drops.
 type Key struct {
@@ -35,7 +35,7 @@ func (c *Configuration) UnknownKeys(kind, name string, attributes []*tfprotov6.S
 	for _, b := range blocks {
 		for _, a := range attributes {
 			if written := b.arguments[a.Name]; written != nil {
-				s := search{argument: a.Name, locals: b.locals}
+				s := search{argument: a.Name, names: b.names}
 				all = append(all, s.inAttribute(written.Expr, a.Name, a)...)
 			}
 		}
@@ -50,8 +50,8 @@ func (c *Configuration) blocksNamed(kind, name string) []block {
 // search holds the state of the search for unknown keys in one top-level argument.
 type search struct {
 	argument string
-	locals   hcl.Attributes
-	followed []string // the local values that have been followed to get here, to stop at a cycle
+	names    names
+	followed []hcl.Range // the definitions that have been followed to get here, to stop at a cycle
 }
 
 // keyFinder returns the unknown keys in an expression.
@@ -109,7 +109,7 @@ func (s search) eachResult(e hcl.Expression, find keyFinder) (all []Key) {
 			parts = e.Args
 		}
 	case *hclsyntax.ScopeTraversalExpr:
-		return s.inLocal(e.Traversal, find)
+		return s.inDefinition(e.Traversal, find)
 	default:
 		return find(s, e)
 	}
@@ -120,18 +120,20 @@ func (s search) eachResult(e hcl.Expression, find keyFinder) (all []Key) {
 	return all
 }
 
-// inLocal continues eachResult in the definition of a local value, such as local.rollout. It ignores all other references.
-func (s search) inLocal(reference hcl.Traversal, find keyFinder) []Key {
-	if len(reference) != 2 || reference.RootName() != "local" {
+// inDefinition continues eachResult in the definition of a local value or a variable, such as local.rollout. It ignores all other references.
+func (s search) inDefinition(reference hcl.Traversal, find keyFinder) []Key {
+	if len(reference) != 2 {
 		return nil
 	}
 	step, _ := reference[1].(hcl.TraverseAttr)
-	if s.locals[step.Name] == nil || slices.Contains(s.followed, step.Name) {
+	defined, isKnown := s.names[reference.RootName()+"."+step.Name]
+	if !isKnown || slices.Contains(s.followed, defined.expression.Range()) {
 		return nil
 	}
 
-	s.followed = append(slices.Clip(s.followed), step.Name)
-	return s.eachResult(s.locals[step.Name].Expr, find)
+	s.names = defined.names
+	s.followed = append(slices.Clip(s.followed), defined.expression.Range())
+	return s.eachResult(defined.expression, find)
 }
 
 // element is an element of a map or a list.

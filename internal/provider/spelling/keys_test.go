@@ -99,3 +99,21 @@ func TestTheNameTellsTheBlock(t *testing.T) {
 		}
 	}
 }
+
+func TestKeysAreFollowedIntoModules(t *testing.T) {
+	for variable, want := range map[string]string{
+		`variable "given" {}`:                                             "one.bad",
+		`variable "given" { type = any }`:                                 "one.bad",
+		`variable "given" { type = object({ ok = number, bad = bool }) }`: "",
+		`variable "other" {}`:                                             "",
+	} {
+		got := found(t, map[string]string{
+			"a.tf":                            "locals { shared = { bad = true } }\nmodule \"m\" { given = merge(local.shared, { ok = 1 }) }",
+			".terraform/modules/modules.json": `{"Modules": [{"Key": "m", "Dir": "m"}]}`,
+			"m/a.tf":                          variable + "\nlocals { shared = var.given }\n" + resource(`"shop"`, "one = local.shared"),
+		})
+		if got != want {
+			t.Errorf("%s: got %q, want %q", variable, got, want)
+		}
+	}
+}
