@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -86,7 +87,8 @@ type delayedExit struct {
 	Server
 	changes atomic.Int64
 	running atomic.Int64
-	applies atomic.Bool // a change has begun
+	applies atomic.Bool  // a change has begun
+	actions sync.RWMutex // each running action holds a read lock
 }
 
 // ApplyResourceChange implements tfprotov6.ProviderServer.
@@ -114,6 +116,8 @@ func (l *delayedExit) InvokeAction(ctx context.Context, request *tfprotov6.Invok
 	stream.Events = func(yield func(tfprotov6.InvokeActionEvent) bool) {
 		l.running.Add(1)
 		defer l.running.Add(-1)
+		l.actions.RLock()
+		defer l.actions.RUnlock()
 
 		isHeard := true
 		for event := range events {
@@ -121,6 +125,15 @@ func (l *delayedExit) InvokeAction(ctx context.Context, request *tfprotov6.Invok
 		}
 	}
 	return stream, nil
+}
+
+// StopProvider implements tfprotov6.ProviderServer. It cancels all work, and waits until the actions have reported how they ended. Once it returns,
+// terraform-plugin-go 0.31 drops their events, and Terraform 1.15 takes an action without a final event for a success.
+func (l *delayedExit) StopProvider(ctx context.Context, request *tfprotov6.StopProviderRequest) (*tfprotov6.StopProviderResponse, error) {
+	response, err := l.ProviderServer.StopProvider(ctx, request)
+	l.actions.Lock()
+	defer l.actions.Unlock()
+	return response, err
 }
 
 // delay returns how long to keep running after the CLI has closed the connection.

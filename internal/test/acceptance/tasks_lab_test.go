@@ -215,6 +215,12 @@ func TestCurrentTerraformInvokesActions(t *testing.T) {
 	invoke(0, "switchover.db", "The primary is now store-")
 	invoke(1, "restart.typo", "Restart failed", "It has:", "shop, store")
 	run.settled()
+
+	s.wrapRestic("backup", hold)
+	backingUp := s.shellIn(run).begins("$TERRAFORM apply -auto-approve -invoke=action.homelabops_backup.shop")
+	s.awaitHeld()
+	backingUp.presses(ctrlC)
+	backingUp.ends(1, "was cancelled")
 }
 
 // overHTTPS returns the variables with which the provider reaches the server without its socket.
