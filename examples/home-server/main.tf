@@ -49,7 +49,6 @@ resource "homelabops_backup" "offsite" {
   repository = local.repository
   schedule   = "0 1 * * *"
   keep       = { daily = 7, weekly = 4, monthly = 12 }
-  check      = { every = "7d", read = "5%" }
 
   secrets_wo         = { RESTIC_PASSWORD = var.backup_password }
   secrets_wo_version = 1

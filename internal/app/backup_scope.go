@@ -14,7 +14,7 @@ import (
 type Scope struct {
 	AlsoTo  []string `json:"also_to,omitempty"` // names of additional homelabops_backup resources
 	Folders []string `json:"folders,omitempty"` // folders on the server or on a share
-	// Each entry of Exclude is either a volume key, or a pattern that begins with a volume key or with one of Folders.
+	// Each entry of Exclude is a volume key, a folder or a share outside Folders, or a pattern that begins with a volume key or with one of Folders.
 	Exclude       []string `json:"exclude,omitempty"`
 	ExcludeCaches bool     `json:"exclude_caches,omitempty"`
 	// SharedFolder is the stack's folder in shared storage (which all nodes can reach). It has a subfolder for each volume key, and is also listed in Folders.
@@ -47,12 +47,23 @@ func (s Scope) HasShare(name string) bool {
 // Excludes reports whether the volume with the given key is excluded entirely.
 func (s Scope) Excludes(key string) bool { return slices.Contains(s.Exclude, key) }
 
+// ExcludesPlace reports whether a whole folder, share or external volume is excluded, by its own name or by that of a folder above it.
+func (s Scope) ExcludesPlace(name string) bool {
+	return slices.ContainsFunc(s.Exclude, func(entry string) bool { return PathIsWithin(name, strings.TrimSuffix(entry, "/**")) })
+}
+
+// IsServerEntry reports whether an entry of Exclude begins with a path of the server or the name of a share, rather than with a volume key.
+func IsServerEntry(entry string) bool {
+	first, _, _ := strings.Cut(entry, "/")
+	return first == "" || strings.HasSuffix(first, ":")
+}
+
 // ExcludedIn returns the exclusion patterns that apply below root, which is a folder or a volume key. The patterns are relative to root.
 func (s Scope) ExcludedIn(root string) (patterns []string) {
 	for _, entry := range s.Exclude {
 		if pattern, ok := strings.CutPrefix(entry, root+"/"); ok {
 			patterns = append(patterns, pattern)
-		} else if root == s.SharedFolder && s.FolderOf(entry) == "" { // the entry begins with a volume key, which is a subfolder of SharedFolder
+		} else if root == s.SharedFolder && !IsServerEntry(entry) { // a volume key is a subfolder of SharedFolder
 			patterns = append(patterns, entry)
 		}
 	}

@@ -137,6 +137,7 @@ func rollOut(ctx context.Context, o *operation) (err error) {
 		},
 	})
 	o.Committed = err == nil
+	o.recoveryJob.ExplainFailure(err)
 	o.addRolloutWarnings(o.Results)
 	return err
 }

@@ -139,6 +139,8 @@ func (b *rollback) outcome() outcome {
 
 	replaced := slices.ContainsFunc(b.replicas, (*replica).needsRollback)
 	switch versionTexts := b.versionTexts(); { // not empty if some replicas stay updated
+	case b.createsApp() && b.want.Start.IsRestored:
+		return outcome{texts: append([]string{"The new instances have been removed."}, b.failedDataTexts()...)}
 	case b.createsApp():
 		return outcome{texts: append([]string{"Everything that was created has been removed."}, b.failedDataTexts()...)}
 	case len(versionTexts) > 0 && version.CanRollBack(b.plan.Versions, b.plan.To, b.plan.From):

@@ -130,6 +130,9 @@ func (c Change) usesRestorePoint() bool {
 // restore_point that was left in the configuration.
 func (c Change) wasApplied() bool { return c.priorState != nil && c.priorState.Applied }
 
+// IsRescue reports whether the change returns to a restore point, or gives up a dead node.
+func (c Change) IsRescue() bool { return c.usesRestorePoint() || c.abandonsNode() }
+
 // GetsNewInstances reports whether the change creates or replaces instances of an existing stack. StopsService tells which services are down meanwhile.
 func (c Change) GetsNewInstances() bool {
 	return c.priorState != nil && slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.Plan.Has(plan.Create, plan.Replace) })

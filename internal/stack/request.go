@@ -146,13 +146,14 @@ func (f facts) requestOf(order int, s ServiceChange) serviceRequest {
 	want.Expected = f.expectedOf(s)
 	want.LastRan = f.deployed.lastBuildsOnData(s, want)
 	want.Start = plan.Startup{
-		Listens:  s.compose.Listens(image), // the service is certain to open its image's port
-		Loose:    s.compose.Loose,          // the services not to wait for
-		Retry:    s.compose.Retry,          // start the program again if it fails
-		Tries:    want.Start.Tries,
-		Patience: f.startupTimeout(s, now, want.App),
-		Empty:    f.builder.Overrides[s.Name].StartEmpty, // the paths that may start without their data
-		Accepts:  f.builder.Overrides[s.Name].Version,    // the database version that the user has accepted
+		Listens:    s.compose.Listens(image), // the service is certain to open its image's port
+		Loose:      s.compose.Loose,          // the services not to wait for
+		Retry:      s.compose.Retry,          // start the program again if it fails
+		Tries:      want.Start.Tries,
+		IsRestored: f.change.isRestoredFromBackup,
+		Patience:   f.startupTimeout(s, now, want.App),
+		Empty:      f.builder.Overrides[s.Name].StartEmpty, // the paths that may start without their data
+		Accepts:    f.builder.Overrides[s.Name].Version,    // the database version that the user has accepted
 	}
 	want.App.Variables = f.builder.Secrets
 

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 
@@ -21,9 +22,9 @@ import (
 // container implements backups.Machine with the real file system and processes of the agent's container.
 type container struct{ backup.Secrets }
 
-// Measure counts the regular files below folder and their disk space, and finds the earliest ctime of any file or folder.
-func (container) Measure(ctx context.Context, folder string) (backups.Usage, error) {
-	u := backups.Usage{OldestCtime: time.Now()}
+// Measure counts the regular files below folder and their disk space, and finds the earliest ctime and the links of PostgreSQL.
+func (c container) Measure(ctx context.Context, folder string) (backups.Usage, error) {
+	u := backups.Usage{OldestCtime: time.Now(), DatabaseLinks: map[string]string{}}
 	err := filepath.WalkDir(folder, func(file string, entry fs.DirEntry, err error) error {
 		var info unix.Stat_t
 		if err = errors.Join(err, unix.Lstat(file, &info), ctx.Err()); err != nil {
@@ -37,7 +38,10 @@ func (container) Measure(ctx context.Context, folder string) (backups.Usage, err
 			// Count the allocated 512-byte blocks, and divide a file's size among its hard links.
 			u.Bytes += uint64(info.Blocks) * 512 / max(uint64(info.Nlink), 1) //nolint:unconvert // Nlink has 32 bits on ARM
 		}
-		return nil
+		if entry.Type() == fs.ModeSymlink && backups.IsDatabaseLink(file, c.Exists) {
+			u.DatabaseLinks[strings.TrimPrefix(file, folder)], err = os.Readlink(file)
+		}
+		return err
 	})
 	return u, err
 }

@@ -112,7 +112,7 @@ func runBackupCommand(p *backups.Process, args []string) error {
 	switch {
 	// `backup restic ARGUMENT...` lets the user run restic with the agent's repository and secrets.
 	case len(args) > 0 && args[0] == "restic":
-		cmd := container{p.Secrets}.command(ctx, args[1:])
+		cmd := container{p.Secrets}.command(ctx, backup.DecodeArguments(args[1:]))
 		cmd.Stdin = os.Stdin
 		cmd.Stdout = os.Stdout
 		cmd.Stderr = os.Stderr

@@ -50,16 +50,18 @@ func (b Backup) Read(ctx context.Context) (states map[string]string, warnings ap
 
 	trusted, err := trustedFingerprints(ctx, b.Engine) // the client certificates that the server accepts; err is returned at the end
 	states = map[string]string{}
+	var agents backup.Agents
 	for _, p := range placements {
 		states[p.settings.Instance] = p.state(trusted)
 		for _, a := range p.existingAgents {
 			if run := a.Statuses()[backup.WholeRun]; run.Error != "" {
 				warnings = append(warnings, app.Warning{Title: backup.FailedTitle, Text: run.Error + "\n\n" + a.Advice()})
 			}
-			if failed := a.FailedCheck(); failed != nil {
-				warnings = append(warnings, app.Warning{Title: backup.CheckTitle, Text: failed.Error() + "."})
-			}
 		}
+		agents = append(agents, p.existingAgents...)
+	}
+	if failed := agents.FailedCheck(); failed != nil {
+		warnings = append(warnings, app.Warning{Title: backup.CheckTitle, Text: failed.Error() + "."})
 	}
 	return states, warnings, err
 }

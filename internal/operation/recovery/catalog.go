@@ -81,7 +81,8 @@ const soleOriginPeriod = 30 * 24 * time.Hour
 //
 // With several origins, the newest backup need not come from the production server: a test server that was left running goes on making backups after
 // the production server has died. The older backups that would show that both ran side by side may have expired. So latest chooses among several origins
-// only if this server has been the only one to make backups for soleOriginPeriod.
+// only in two cases. Either the newest origin was restored from a backup, and no other origin has made a backup since, so that it has replaced them.
+// Or this server has been the only one to make backups for soleOriginPeriod.
 func (c catalog) latest(localOrigin string) (backup.Snapshot, error) {
 	newest := c[0]
 	origins := c.byOrigin() // backups without tags may come from any server, so they count as a separate origin
@@ -94,7 +95,7 @@ func (c catalog) latest(localOrigin string) (backup.Snapshot, error) {
 	case newest.Unverified:
 		reason = fmt.Sprintf("the newest backup of %q has lost the tag that shows that it is complete. ", newest.Owner)
 	// The choice is clear. origins[1][0] is the newest backup of any other origin.
-	case len(origins) == 1, newest.Origin == localOrigin && newest.Time.Sub(origins[1][0].Time) >= soleOriginPeriod:
+	case len(origins) == 1, newest.RecoveredAt.After(origins[1][0].Time), newest.Origin == localOrigin && newest.Time.Sub(origins[1][0].Time) >= soleOriginPeriod:
 		return newest, nil
 	}
 

@@ -11,18 +11,22 @@ import (
 )
 
 // history returns the backups of an owner. Each word is an origin and a day, such as "a1", and becomes the ID.
-// The origin "u" stands for a backup whose tags were removed.
+// The origin "u" stands for a backup whose tags were removed. A word such as "b5@3" is a backup of an origin that was restored on day 3.
 func history(t *testing.T, owner, words string) (c catalog) {
 	t.Helper()
 	for word := range strings.FieldsSeq(words) {
-		var day int
-		if _, err := fmt.Sscan(word[1:], &day); err != nil {
+		word, recovered, _ := strings.Cut(word, "@")
+		var day, dayOfRecovery int
+		if _, err := fmt.Sscan(word[1:]+" "+recovered+" 0", &day, &dayOfRecovery); err != nil {
 			t.Fatal(err)
 		}
 		c = append(c, backup.Snapshot{
 			ID: word, Owner: owner, Origin: word[:1], Time: time.Date(2026, 1, day, 3, 30, 0, 0, time.UTC), Size: 2048, Complete: true,
 		})
-		if last := &c[len(c)-1]; last.Origin == "u" {
+		switch last := &c[len(c)-1]; {
+		case dayOfRecovery > 0:
+			last.RecoveredAt = time.Date(2026, 1, dayOfRecovery, 12, 0, 0, 0, time.UTC)
+		case last.Origin == "u":
 			*last = backup.Snapshot{ID: word, Owner: owner, Time: last.Time, Unverified: true}
 		}
 	}
@@ -52,6 +56,10 @@ func TestLatestIsNeverAGuess(t *testing.T) {
 		{"a trial between two backups", "a1 b2 a3", "n", asks},
 		{"a trial that goes on", "a1 b2 a3 b4 a5 b6", "n", asks},
 		{"a successor, or a trial that has outlived the server", "a1 a2 b3 b50 b99", "n", asks},
+		{"a second loss", "a1 a2 b3@2", "n", "b3"},
+		{"a third loss", "a1 b2@1 c4@3", "n", "c4"},
+		{"a trial that the real server has outlived", "a1 a2 b3@1", "n", asks},
+		{"a trial of a successor", "a1 b2@1 b3@1 c4@2", "n", asks},
 		{"three origins", "a1 b2 c3", "n", asks},
 		{"the server of a trial takes over", "a1 b2 a3 b4 b5", "b", asks},
 		{"the real server, after a trial", "a1 a2 b3", "a", asks},

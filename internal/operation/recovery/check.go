@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -16,7 +15,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
 // This file contains the checks for a Terraform plan: whether the group can be backed up, which data its backups would miss, and which backup the apply
@@ -138,8 +136,12 @@ func (j *Job) coverageProblems(ctx context.Context) ([]inventory.Problem, error)
 		return nil, err
 	}
 
+	exclusions, err := j.exclusionProblems(ctx)
+	if err != nil {
+		return nil, err
+	}
 	all, err := j.poolProblems(ctx, project)
-	return slices.Concat(all, j.uncoveredDataWarnings(project), j.staleExclusionWarnings()), err
+	return slices.Concat(exclusions, all, j.uncoveredDataWarnings(project)), err
 }
 
 // checkNameConflict returns an error if another resource stores its backups under the same owner name in the same homelabops_backup. That can happen
@@ -202,59 +204,26 @@ func (j *Job) checkPool(pool fleet.Pool) []inventory.Problem {
 	return nil
 }
 
-// uncoveredDataWarnings warns about data that the group uses and that its backups don't include.
+// uncoveredDataWarnings warns about an upstream whose data is in no backup, and about a backup without any data. The places to which the group itself
+// can write are the subject of undecided.go.
 func (j *Job) uncoveredDataWarnings(project inventory.Project) []inventory.Problem {
-	var outside []string
+	a := j.Wants[0].App
+	// The advice doesn't fit a stack's service (a.Owner is set), or a cluster, whose restore doesn't need the data of upstreams.
+	mayRestore := a.Owner == "" && j.clusterSource == nil
 
-	// Disks, server folders, network shares and existing volumes that the Apps mount.
-	for _, want := range j.Wants {
-		devices := maps.Clone(want.App.Devices)
-		maps.DeleteFunc(devices, func(_ string, device map[string]string) bool {
-			return app.IsHostPath(device) && j.FolderOf(device["source"]) != "" // backup.folders covers the path
-		})
-		outside = append(outside, app.DataDisks(devices)...) // the writable disks; the loop below adds the read-only folders
-		for _, device := range devices {
-			if _, isData := app.ServerDataPath(device); isData && app.IsTrue(device["readonly"]) {
-				outside = append(outside, "folder "+device["source"]+" of the host")
-			}
-		}
-		for _, share := range want.App.Container.Options.Shares {
-			if isFullyCovered := j.HasShare(share.String()) && j.FolderOf(share.String()) != ""; !isFullyCovered {
-				outside = append(outside, "the share "+share.String())
-			}
-		}
-		for _, v := range want.App.Volumes {
-			if v.Existing != "" { // the provider doesn't manage the volume
-				outside = append(outside, "volume "+v.Existing)
-			}
-		}
-	}
-
-	// Disks of the upstreams with restore = true, other than their managed volumes.
-	restoredUpstreams := j.Wants[0].App.Owned()
-	for _, raw := range (inventory.Project{Instances: j.live.Instances}).OfApp(restoredUpstreams...) {
-		outside = append(outside, slices.DeleteFunc(app.DataDisks(raw.Devices), func(disk string) bool {
-			return slices.ContainsFunc(j.live.Volumes, func(v volume.Stored) bool { return disk == "volume "+v.Name })
-		})...)
-	}
-
-	// Upstreams whose data is neither in this backup nor in a backup of their own.
-	allUpstreams := j.Wants[0].App.Named()
-	for _, raw := range project.OfApp(allUpstreams...) {
-		a, name := j.Wants[0].App, raw.Config[app.KeyApp]
-		// The advice doesn't fit a stack's service (a.Owner is set), or a cluster, whose restore doesn't need the data of upstreams.
-		mayRestore := a.Owner == "" && j.clusterSource == nil
+	var upstreams []string
+	for _, raw := range project.OfApp(a.Named()...) {
+		name := raw.Config[app.KeyApp]
 		if mayRestore && !a.Restore[name] && app.HasDataDisk(raw.Devices) && app.BackupOf(raw.Config).To == "" {
-			outside = append(outside, fmt.Sprintf("the data of upstream App %q (set restore = true)", name))
+			upstreams = append(upstreams, fmt.Sprintf("the data of upstream App %q (set restore = true)", name))
 		}
 	}
 
 	switch {
-	case len(outside) > 0:
-		return []inventory.Problem{inventory.Warning(notCoveredTitle,
-			"a backup has only backup.folders, and the volumes that the provider creates. It lacks %s",
-			strings.Join(slices.Compact(slices.Sorted(slices.Values(outside))), ", ")).As(app.ShownOnce)}
-	case len(j.desiredVolumes())+len(restoredUpstreams)+len(j.Folders) == 0:
+	case len(upstreams) > 0:
+		lacking := strings.Join(slices.Compact(slices.Sorted(slices.Values(upstreams))), ", ")
+		return []inventory.Problem{inventory.Warning(notCoveredTitle, "its backups lack %s", lacking).As(app.ShownOnce)}
+	case len(j.desiredVolumes())+len(a.Owned())+len(j.Folders) == 0:
 		note := inventory.Warning(notCoveredTitle, "it has no volumes, so its backups have no data. Root disks are not backed up")
 		return []inventory.Problem{note.As(app.ShownOnce)}
 	}

@@ -33,11 +33,37 @@ type groupState struct {
 	freshUpstreamVolumes []volume.Stored
 	// restoringVolumes were restored by an earlier apply, and no apply has succeeded since.
 	restoringVolumes []volume.Stored
+	// abandonedVolumes were restored from another backup than the one that the user names now. The restore sets them aside.
+	abandonedVolumes []volume.Stored
 	// missingVolumes lists the configured volumes that don't exist, except those that are excluded from backups.
 	missingVolumes []desiredVolume
 
 	// configuredVolumes lists all volumes in the configuration.
 	configuredVolumes []desiredVolume
+}
+
+// withoutAbandonedRestore handles a user who names another backup than the one that a failed apply has restored. It moves the volumes of that restore
+// to abandonedVolumes, and returns the state as it is without them.
+func (s groupState) withoutAbandonedRestore() groupState {
+	namesBackup := s.RequestsRestore() && s.Restore != Latest
+	isOfOtherBackup := func(v volume.Stored) bool { return !strings.HasPrefix(s.Restore, v.Config[app.KeyRestoring]) }
+	if s.isServing || !namesBackup || !slices.ContainsFunc(s.restoringVolumes, isOfOtherBackup) {
+		return s
+	}
+
+	s.abandonedVolumes, s.restoringVolumes = s.restoringVolumes, nil
+	for _, desired := range s.configuredVolumes {
+		isAbandoned := slices.ContainsFunc(s.abandonedVolumes, func(v volume.Stored) bool { return desired.matches(v.Identity()) })
+		if isAbandoned && !s.Excludes(desired.key()) {
+			s.missingVolumes = append(slices.Clip(s.missingVolumes), desired)
+		}
+	}
+	for _, v := range s.abandonedVolumes {
+		if isOfUpstream := v.Config[app.KeyInBackup] != ""; isOfUpstream {
+			s.freshUpstreamVolumes = append(slices.Clip(s.freshUpstreamVolumes), v)
+		}
+	}
+	return s
 }
 
 func (s groupState) lacksData() bool { return len(s.missingVolumes)+len(s.freshUpstreamVolumes) > 0 }
@@ -77,12 +103,7 @@ func (s groupState) choose(c catalog) (*backup.Snapshot, error) {
 	own := c.ownedBy(s.owner)
 	switch {
 	case len(s.restoringVolumes) > 0: // an interrupted restore must continue with the same backup
-		if begun := s.restoringVolumes[0].Config[app.KeyRestoring]; id == Latest {
-			id = begun
-		} else if !strings.HasPrefix(id, begun) {
-			return nil, validationError("an earlier apply has restored backup %s. To use another one, first delete the volumes %s",
-				begun, describeVolumes(s.restoringVolumes))
-		}
+		id = s.restoringVolumes[0].Config[app.KeyRestoring]
 	case len(own) == 0 && !s.RequestsRestore(): // the first start of a new group
 		return nil, nil
 	case len(own) > 0 && len(s.dataVolumes) > 0:

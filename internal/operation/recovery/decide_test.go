@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -34,11 +35,44 @@ func onServer(words string, p Policy) groupState {
 			v := stored("shop", name)
 			v.Config[app.KeyRestoring] = "a1"
 			s.restoringVolumes = append(s.restoringVolumes, v)
+			s.configuredVolumes = append(s.configuredVolumes, desired(name))
+		case "upstream":
+			v := stored("pg", name)
+			v.Config[app.KeyRestoring] = "a1"
+			v.Config[app.KeyInBackup] = "true"
+			s.restoringVolumes = append(s.restoringVolumes, v)
+		case "excluded":
+			s.Exclude = append(s.Exclude, name)
 		case "missing":
-			s.missingVolumes = append(s.missingVolumes, desiredVolume{Volume: renderer.Volume{Name: name}, name: "shop-0-" + name, app: "shop", replica: "0"})
+			s.missingVolumes = append(s.missingVolumes, desired(name))
+			s.configuredVolumes = append(s.configuredVolumes, desired(name))
 		}
 	}
-	return s
+	return s.withoutAbandonedRestore()
+}
+
+func desired(name string) desiredVolume {
+	return desiredVolume{Volume: renderer.Volume{Name: name}, name: "shop-0-" + name, app: "shop", replica: "0"}
+}
+
+func TestWhichRestoreIsAbandoned(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ server, restore, want string }{ // the numbers of abandoned, missing and fresh volumes
+		{"begun:db missing:media", "a2", "1 2 0"},
+		{"begun:db upstream:rows", "a2", "2 1 1"},
+		{"begun:db excluded:db", "a2", "1 0 0"},
+		{"begun:db missing:media", "a1", "0 1 0"},
+		{"begun:db missing:media", Latest, "0 1 0"},
+		{"begun:db missing:media", None, "0 1 0"},
+		{"begun:db missing:media", "", "0 1 0"},
+		{"begun:db serves", "a2", "0 0 0"},
+		{"data:db missing:media", "a2", "0 1 0"},
+	} {
+		s := onServer(c.server, Policy{Restore: c.restore})
+		if got := fmt.Sprint(len(s.abandonedVolumes), len(s.missingVolumes), len(s.freshUpstreamVolumes)); got != c.want {
+			t.Errorf("%+v: got %s", c, got)
+		}
+	}
 }
 
 // opened returns a backup with the volumes db and media of shop, and the volume rows of its upstream.
@@ -97,7 +131,7 @@ func TestWhatIsRestored(t *testing.T) {
 		{"an interrupted restore", "begun:db missing:media", Latest, "", two, "a1"},
 		{"an interrupted restore, without restore", "begun:db missing:media", "", "", two, "a1"},
 		{"an interrupted restore, by its ID", "begun:db missing:media", "a1", "", two, "a1"},
-		{"an interrupted restore of another backup", "begun:db missing:media", "a2", "", two, "an earlier apply has restored backup a1"},
+		{"an interrupted restore of another backup", "begun:db missing:media", "a2", "", two, "a2"},
 		{"an interrupted restore, and none", "begun:db missing:media", None, "", one, "only a part of its data"},
 		{"a copy", empty, Latest, "blog", "", "c5"},
 		{"a copy of a name with two origins", empty, Latest, "wiki", "", asks},

@@ -122,6 +122,10 @@ func (j *Job) runDrill(ctx context.Context) error {
 		}
 	}
 
+	var pages pageReport
+	box.Verify = func(ctx context.Context, name string, raw incus.Instance) error {
+		return j.verifyPages(ctx, name, raw, &pages)
+	}
 	passed, failure := box.Run(ctx, func(ctx context.Context, _ restore.Live, names map[string]string) error {
 		// The server folders are restored into a single volume, which stands in for the server's disk.
 		if err := j.fillServerFolders(ctx, opened, pool); err != nil {
@@ -131,20 +135,31 @@ func (j *Job) runDrill(ctx context.Context) error {
 	})
 	if failure != nil {
 		failure.Doing = "start " + opened.String() + " in a sandbox"
-		failure.Advice = strings.TrimSpace(failure.Advice + j.describeDrillMounts())
+		if len(pages.damaged) > 0 {
+			failure.Doing = "verify " + opened.String()
+		} else {
+			failure.Advice = strings.TrimSpace(failure.Advice + j.describeDrillMounts())
+		}
 		return failure
 	}
 
-	j.warn("Drill passed", "%s was restored, and was healthy: %s.%s", opened, passed.Startups, j.describeDrillMounts())
+	j.warn("Drill passed", "%s was restored, and was healthy: %s.%s%s", opened, passed.Startups, pages.verified, j.describeDrillMounts())
+	if len(pages.unverified) > 0 {
+		j.warn("Checksums were not verified", "the drill could not read the pages of PostgreSQL in %s. That needs psql and the module pg_prewarm in the "+
+			"image, and a superuser who may log in through the server's socket.", strings.Join(pages.unverified, ", nor in "))
+	}
 	if passed.Doubts != "" { // a web page differs from the one recorded in the backup
 		j.warn(page.ChangedTitle, "%s may lack data, because a page differs in its drill. %s. Check what the backup includes.", opened, passed.Doubts)
 	}
 	return nil
 }
 
-// checkComplete returns an error if the backup lacks a volume or folder that the group uses. The health checks would not reveal that, because most
+// checkComplete returns an error if the backup lacks a volume, a folder or a tablespace that the group uses. The health checks would not reveal that, because most
 // software is healthy without its data.
 func (j *Job) checkComplete(opened *openedBackup) error {
+	if outside := j.agents.Statuses()[j.owner()].Tablespaces; len(outside) > 0 { // the copy of an upstream would find them on its root disk
+		return fmt.Errorf("%s lacks the data of PostgreSQL in %s", opened, strings.Join(outside, ", "))
+	}
 	if j.clusterSource != nil { // the backup of a cluster has only the data volume of one member
 		if len(opened.Volumes) == 0 {
 			return fmt.Errorf("%s lacks volume %s", opened, j.clusterSource.Volume)

@@ -29,6 +29,8 @@ type openedBackup struct {
 	backup.Manifest
 	snapshot backup.Snapshot
 	newest   backup.Snapshot // the newest backup of the same owner
+	// beforeRecovery is the newest backup of another origin, if the origin of this backup has been restored since.
+	beforeRecovery *backup.Snapshot
 }
 
 // String describes the backup for messages, with its ID, owner, time and size.
@@ -36,19 +38,23 @@ func (opened *openedBackup) String() string {
 	return fmt.Sprintf("backup %s of %s (%s, %s)", opened.snapshot.ID, opened.snapshot.Owner, backup.When(opened.Time), describeSize(opened.snapshot))
 }
 
-// exclusionsClause returns a clause that lists what was excluded from the backup, to append to a sentence about it. It returns "" if nothing was
-// excluded.
-func (opened *openedBackup) exclusionsClause() string {
-	if len(opened.Excluded()) == 0 {
-		return ""
+// exclusionsClause returns a clause that lists what was excluded from the backup and what else it lacks, to append to a sentence about it. It returns ""
+// if there is nothing.
+func (opened *openedBackup) exclusionsClause() (clause string) {
+	if len(opened.Excluded()) > 0 {
+		clause += ", without what was excluded: " + strings.Join(opened.Excluded(), ", ")
 	}
-	return ", without what was excluded: " + strings.Join(opened.Excluded(), ", ")
+	if len(opened.snapshot.Lacks) > 0 {
+		clause += ". That backup lacks " + strings.Join(opened.snapshot.Lacks, ", ")
+	}
+	return clause
 }
 
 // pinBuild makes a request use the image build that wrote the backup's data, if the request has the same image. It also sets the number of start
 // attempts: a program that needed more than one when the backup was made gets more than one again.
 func (opened *openedBackup) pinBuild(want *plan.Request) {
 	saved, _ := opened.App(want.App.Name)
+	want.Start.IsRestored = true
 	want.Start.Tries = plan.TriesAfter(saved.Retried)
 	if saved.Digest != "" && want.HasImage(saved.Image) {
 		want.Expected.Fingerprint = "" // forget the Incus image that the plan has chosen
@@ -85,6 +91,7 @@ func (j *Job) openBackup(ctx context.Context, c catalog, s backup.Snapshot) (*op
 		return nil, err
 	}
 
+	m.Time = s.Time          // the two differ for a backup of release 025ea623 or earlier, and all messages must show the same time
 	if j.UsesCurrentBuilds { // backup.pin_images = false: forget the builds that wrote the data
 		for n := range m.Apps {
 			m.Apps[n].Digest = ""
@@ -100,6 +107,10 @@ func (j *Job) openBackup(ctx context.Context, c catalog, s backup.Snapshot) (*op
 	restoredUpstreams := maps.Clone(a.Uses()) // keep only those with restore = true
 	maps.DeleteFunc(restoredUpstreams, func(_, name string) bool { return !a.Restore[name] })
 	opened := &openedBackup{Manifest: m.For(j.owner(), restoredUpstreams), snapshot: s, newest: c.ownedBy(s.Owner)[0]}
+	others := c.ownedBy(s.Owner).where(func(other backup.Snapshot) bool { return other.Origin != s.Origin })
+	if len(others) > 0 && s.RecoveredAt.After(others[0].Time) {
+		opened.beforeRecovery = &others[0]
+	}
 	// The backup of a clustered App has the volume of one member, the seed, which goes to the first replica.
 	opened.Volumes, err = assignSeedVolume(opened.Volumes, j.Wants[0].DesiredState, j.clusterSource)
 	return opened, err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -57,7 +58,35 @@ func (h HaltedPolicy) Check(ctx context.Context, e *rollout.Engine, owner string
 		}
 	}
 	stackName := app.StackOf(own[0].Config) // empty for a single App
-	return cmp.Or(h.checkNameConflict(project, owner, stackName), h.checkRepositories(project, before.Scope))
+	if err := cmp.Or(h.checkNameConflict(project, owner, stackName), h.checkRepositories(project, before.Scope)); err != nil {
+		return err
+	}
+
+	if wanted := h.WithShared(sharedFolderOf(own)); !reflect.DeepEqual(wanted, before.Backup) { // a stop alone is never refused
+		return checkHaltedPlaces(ctx, e, wanted.Scope, own)
+	}
+	return nil
+}
+
+// checkHaltedPlaces refuses new backup settings that leave a place of the stopped instances undecided. A stopped stack can't adopt a folder.
+func checkHaltedPlaces(ctx context.Context, e *rollout.Engine, scope app.Scope, own []incus.Instance) error {
+	stackName, apps := app.StackOf(own[0].Config), []string{own[0].Config[app.KeyApp]}
+	if stackName != "" {
+		apps = nil
+	}
+	live, err := e.PointStore().ReadLive(ctx, stackName, apps...)
+	if err != nil {
+		return err
+	}
+
+	var questions []Question
+	for _, p := range backup.Undecided(scope, placesOf(live)) {
+		questions = append(questions, Question{Place: p, CanList: true})
+	}
+	if len(questions) > 0 {
+		return validationError("%s\n\nOr change backup in the apply that starts it again", DescribeQuestions(questions))
+	}
+	return nil
 }
 
 // Apply stores the policy on each instance of the group whose current policy differs.

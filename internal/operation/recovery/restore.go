@@ -3,11 +3,13 @@ package recovery
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
@@ -33,7 +35,7 @@ func (j *Job) groupState() groupState {
 	s.missingVolumes = slices.DeleteFunc(j.desiredVolumes(), func(desired desiredVolume) bool {
 		return j.Excludes(desired.key()) || slices.ContainsFunc(j.live.Volumes, func(v volume.Stored) bool { return desired.matches(v.Identity()) })
 	})
-	return s
+	return s.withoutAbandonedRestore()
 }
 
 // isServing reports whether the group has an active instance, not counting its upstreams. A stack that has lost the node with its data counts as not
@@ -96,12 +98,58 @@ func (j *Job) restore(ctx context.Context) error {
 	} else if len(s.dataVolumes) == 0 { // the restored folders, if any, are all the data that the group has
 		j.restoredBackup = folders.from // nil if no folder is restored
 	}
-	return j.publishFolders(ctx, folders)
+	if err := j.publishFolders(ctx, folders); err != nil {
+		return err
+	}
+
+	if from := j.restoredBackup; from != nil && from.snapshot.Owner == j.owner() { // a copy (backup.from) takes the place of no other server
+		return j.agents.RecordRecovery(ctx, from.snapshot, from.Manifest, j.Engine.Clock.Now())
+	}
+	return nil
+}
+
+// abandonEarlierRestore makes room for another backup than the one that a failed apply has restored. It keeps the group's own volumes under other
+// names, because the user may have repaired them. The volumes of upstreams are in use, so they count as new again, and are restored as such.
+func (j *Job) abandonEarlierRestore(ctx context.Context, s groupState) (groupState, error) {
+	if len(s.abandonedVolumes) == 0 {
+		return s, nil
+	}
+
+	volumes := j.Engine.Volumes(nil)
+	volumes.Warn = j.warn
+	for _, v := range s.abandonedVolumes {
+		var err error
+		if j.ownsVolume(v.Identity()) {
+			err = volumes.SetAside(ctx, v, "it has the data of backup "+v.Config[app.KeyRestoring]+", whose recovery has failed")
+		} else {
+			err = volumes.Tag(ctx, v, map[string]string{app.KeyRestoring: "", app.KeyInBackup: ""})
+		}
+		if err != nil {
+			return s, fmt.Errorf("could not set volume %s aside: %w", v.Name, err)
+		}
+	}
+
+	err := j.read(ctx)
+	return j.groupState(), err
+}
+
+// ExplainFailure adds to the error of a rollout that the restored data is still on the server, and how to go on from there.
+func (j *Job) ExplainFailure(err error) {
+	failure, isFailure := errors.AsType[*rollout.Failure](err)
+	if !isFailure || j.restoredBackup == nil {
+		return
+	}
+	failure.Now = append(failure.Now, fmt.Sprintf("The data that was restored from backup %s is kept, and the next apply starts on it again. "+
+		"To try another backup, choose one with `homelabops history %s`, and set backup.restore to its ID.", j.restoredBackup.snapshot.ID, j.owner()))
 }
 
 // restoreVolumes creates and fills the volumes of a backup that the server lacks, and restores the group's new upstreams. It tags the volumes with the
 // backup's ID, so that an interrupted restore continues with the same backup.
 func (j *Job) restoreVolumes(ctx context.Context, s groupState, opened *openedBackup) error {
+	s, err := j.abandonEarlierRestore(ctx, s)
+	if err != nil {
+		return err
+	}
 	volumes, err := j.planVolumes(ctx, opened)
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package recovery
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -16,7 +17,7 @@ import (
 
 // This file validates the arguments that define the scope of a backup: backup.also_to, backup.folders, backup.drill_sees and backup.exclude.
 
-// mountedSources returns the server paths that the group mounts, and the network shares that its backups cover, sorted.
+// mountedSources returns the server paths that the group's arguments mount, and the network shares that its backups cover, sorted.
 func (j *Job) mountedSources() []string {
 	sources := j.backedUpShares()
 	for _, want := range j.Wants {
@@ -53,8 +54,8 @@ func (j *Job) checkScope(ctx context.Context) error {
 			return validationError("backup.drill_sees has %s, which is not one of its mounts or above one. Its paths of the server are: %s", folder, listed)
 		}
 	}
-	if err := j.checkExclude(); err != nil || len(j.Folders) == 0 {
-		return err
+	if len(j.Folders) == 0 {
+		return nil
 	}
 
 	// Each node of a cluster has its own folders, so backup.folders requires all Apps to be pinned to the same node.
@@ -104,40 +105,69 @@ func (j *Job) volumeKeys() []string {
 	return slices.Compact(slices.Sorted(slices.Values(keys)))
 }
 
-// namesUnknownVolume reports whether an entry of backup.exclude starts with the name of a volume that doesn't exist.
-func (j *Job) namesUnknownVolume(entry string) bool {
-	key, _, _ := strings.Cut(entry, "/") // empty for an absolute path of the server
-	// FolderOf is empty unless the entry lies in one of backup.folders.
-	return key != "" && j.FolderOf(entry) == "" && !slices.Contains(j.volumeKeys(), key)
+// externalVolumeKeys returns the names of the volumes and disks that the group mounts, but that the provider doesn't manage.
+func (j *Job) externalVolumeKeys(places []backup.Place) (keys []string) {
+	for _, p := range places {
+		if p.Kind == backup.DiskPlace {
+			keys = append(keys, p.Name)
+		}
+	}
+	for _, want := range j.Wants {
+		for _, v := range want.App.Volumes {
+			if v.Existing != "" {
+				keys = append(keys, v.Name)
+			}
+		}
+	}
+	return keys
 }
 
-// checkExclude validates backup.exclude. An unknown volume is an error only in a new entry, and not during a restore: an unmounted volume that was
-// excluded is in no backup, so it is expected to be missing on a new server.
-func (j *Job) checkExclude() error {
+// whyIneffective explains why an entry of backup.exclude has no effect, or returns "" if it has one. places are those of the group and its upstreams.
+func (j *Job) whyIneffective(entry string, places []backup.Place) string {
+	key, _, _ := strings.Cut(entry, "/")
+	alone := app.Scope{Exclude: []string{entry}}
+	external := j.externalVolumeKeys(places)
+	mounted := slices.Concat(j.mountedSources(), j.shareNames(), backup.NamesOf(places), external)
+
+	switch {
+	case j.FolderOf(entry) != "", slices.Contains(j.volumeKeys(), key), slices.ContainsFunc(mounted, alone.ExcludesPlace):
+		return ""
+	case app.IsServerEntry(entry):
+		return fmt.Sprintf("backup.exclude has %s, which is none of its mounts, and in none of backup.folders. "+
+			"For a path in a volume, begin with the name of that volume", entry)
+	case slices.Contains(external, key):
+		return fmt.Sprintf("backup.exclude has %q, but no part of that volume can be backed up. Write %q", entry, key)
+	}
+	known := slices.Compact(slices.Sorted(slices.Values(append(j.volumeKeys(), external...))))
+	return fmt.Sprintf("backup.exclude has %q, but it has no volume %q. Its volumes are: %s", entry, key, cmp.Or(inventory.Joined(known), "none"))
+}
+
+// exclusionProblems validates backup.exclude. An entry without an effect is an error only if it is new, and not during a restore: an unmounted volume
+// that was excluded is in no backup, so it is expected to be missing on a new server.
+func (j *Job) exclusionProblems(ctx context.Context) (all []inventory.Problem, err error) {
+	if len(j.Exclude) == 0 {
+		return nil, nil
+	}
+	places, err := configuredPlaces(ctx, j.Engine, j.Wants)
+	if err != nil {
+		return nil, err
+	}
+	ofUpstreams, err := upstreamPlaces(ctx, j.Engine, j.Wants)
+	if err != nil {
+		return nil, err
+	}
+
 	recovers := j.RequestsRestore() && !j.isServing()
 	for _, entry := range j.Exclude {
-		key, _, _ := strings.Cut(entry, "/")
-		isNew := !recovers && !slices.Contains(j.PriorPolicy.Exclude, entry)
-		switch {
+		switch why := j.whyIneffective(entry, slices.Concat(places, ofUpstreams)); {
 		case slices.Contains(j.Folders, entry):
-			return validationError("%s is in both backup.folders and backup.exclude. Remove it from both", entry)
-		case key == "" && j.FolderOf(entry) == "": // an absolute path outside backup.folders
-			return validationError("backup.exclude has %s, which is in none of backup.folders. For a path in a volume, begin with the name of that volume",
-				entry)
-		case isNew && j.namesUnknownVolume(entry):
-			return validationError("backup.exclude has %q, but it has no volume %q. Its volumes are: %s",
-				entry, key, cmp.Or(inventory.Joined(j.volumeKeys()), "none"))
+			all = append(all, inventory.Refusal("%s is in both backup.folders and backup.exclude. Remove it from one of them", entry))
+		case why == "":
+		case recovers || slices.Contains(j.PriorPolicy.Exclude, entry):
+			all = append(all, inventory.Warning("Exclusion has no effect", "backup.exclude has %q, but it has no such volume or folder. Remove that entry", entry))
+		default:
+			all = append(all, inventory.Refusal("%s", why))
 		}
 	}
-	return nil
-}
-
-// staleExclusionWarnings warns about each entry of backup.exclude that checkExclude allows although its volume doesn't exist.
-func (j *Job) staleExclusionWarnings() (all []inventory.Problem) {
-	for _, entry := range j.Exclude {
-		if j.namesUnknownVolume(entry) {
-			all = append(all, inventory.Warning("Exclusion has no effect", "backup.exclude has %q, but it has no such volume. Remove that entry", entry))
-		}
-	}
-	return all
+	return all, nil
 }

@@ -56,6 +56,14 @@ func (s groupState) restoreWarnings(opened *openedBackup, t warningTitles) []inv
 				opened.snapshot.ID, have.Name))
 		}
 	}
+	if len(s.abandonedVolumes) > 0 {
+		replaced += fmt.Sprintf(". The volumes that an earlier apply has restored from backup %s are kept under other names",
+			s.abandonedVolumes[0].Config[app.KeyRestoring])
+	}
+	if former := opened.beforeRecovery; former != nil && s.Restore == Latest {
+		replaced += fmt.Sprintf(". That backup is from a server that was itself restored at %s. If that was only a trial, set backup.restore = %q, "+
+			"which is the last backup of the server before it (%s)", backup.When(opened.snapshot.RecoveredAt), former.ID, backup.When(former.Time))
+	}
 	for _, folder := range opened.Folders {
 		if !slices.Contains(s.Folders, folder.Path) {
 			others = append(others, inventory.Warning(t.folder, "backup %s has folder %s, which is not in backup.folders", opened.snapshot.ID, folder.Path))

@@ -10,10 +10,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/verdict"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -36,6 +39,8 @@ type Sandbox struct {
 	// Convert changes the copied volumes as the update would, for example by upgrading a database. owner is the sandbox's name, under which
 	// the copies are found. Convert may be nil.
 	Convert func(ctx context.Context, owner string) error
+	// Verify examines a running instance of the sandbox once all are healthy. liveName is the App of which it is a copy. Verify may be nil.
+	Verify func(ctx context.Context, liveName string, raw incus.Instance) error
 }
 
 // Fill creates the volumes of a sandbox. names maps the live name of the stack and of each App to its name in the sandbox.
@@ -63,6 +68,9 @@ func (s Sandbox) Run(ctx context.Context, fill Fill) (_ RunResult, failure *roll
 	}
 
 	results, err := t.start(ctx, fill)
+	if err == nil && s.Verify != nil {
+		err = t.verify(ctx)
+	}
 	s.Engine.Instances().Log(ctx, "delete the sandbox "+t.name, app.StepLogFields())
 	cleanupErr := s.Engine.Sweeper(nil).Sweep(ctx, owner)
 	if err = cmp.Or(err, cleanupErr); err == nil {
@@ -133,6 +141,19 @@ func (t *trial) start(ctx context.Context, fill Fill) ([]rollout.Result, error) 
 
 	t.usePoolsOf(volumes)
 	return e.ApplyGroup(ctx, t.sandboxRequests)
+}
+
+// verify calls Verify for each running instance of the sandbox, including the copies of upstreams.
+func (t *trial) verify(ctx context.Context) error {
+	project, err := inventory.ReadProject(ctx, t.Engine.Incus, inventory.NoStates)
+	for _, liveName := range slices.Sorted(maps.Keys(t.sandboxNames)) {
+		for _, raw := range project.OfApp(t.sandboxNames[liveName]) {
+			if err == nil && raw.Running() {
+				err = t.Verify(ctx, liveName, raw)
+			}
+		}
+	}
+	return err
 }
 
 // summarize describes the results of a successful run for the user.

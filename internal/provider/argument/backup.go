@@ -47,7 +47,7 @@ func BackupAttribute() schema.Attribute {
 		return schema.ListAttribute{Optional: true, ElementType: types.StringType, MarkdownDescription: description}
 	}
 	return schema.SingleNestedAttribute{
-		Optional: true, MarkdownDescription: "[Backups](../guides/backup.md) of the volumes. Updated in place.",
+		Optional: true, MarkdownDescription: "[Backups](../guides/backup.md) of the data. Updated in place.",
 		Attributes: map[string]schema.Attribute{
 			"to": schema.StringAttribute{Required: true, MarkdownDescription: "`id` of a `homelabops_backup`."},
 			"restore": schema.StringAttribute{
@@ -67,8 +67,8 @@ func BackupAttribute() schema.Attribute {
 			"also_to":    list("`id` of each further `homelabops_backup`. Restores and drills use only `to`."),
 			"folders": list("Folders of the server to include in the backup, and shares such as `nas:/photos` or `//nas/scans`. " +
 				"This resource must mount each share, and each folder or a folder inside it."),
-			"exclude": list("What to leave out: volumes such as `cache`, and patterns in volumes or `folders`, " +
-				"such as `data/thumbs/**` or `/srv/photos/**/*.tmp`."),
+			"exclude": list("What to leave out: volumes such as `cache`, folders and shares such as `/mnt/films`, and patterns such as `data/thumbs/**`. " +
+				"Each writable folder, share and external volume must be here or in `folders`."),
 			"exclude_caches": schema.BoolAttribute{
 				Optional: true, MarkdownDescription: "Leave out the content of folders with a `CACHEDIR.TAG`. Defaults to `false`.",
 			},

@@ -38,12 +38,21 @@ func (r *Reader) readBackupScope(m backupModel, p *recovery.Policy) {
 
 	p.ExcludeCaches = r.Bool("backup", m.ExcludeCaches, false)
 	for _, entry := range r.backupList("exclude", m.Exclude) {
-		// Match is only called to check the syntax of the pattern.
-		if _, err := gopath.Match(entry, ""); err != nil || slices.Contains(strings.Split(entry, "/"), "..") {
-			r.rejectBackupField("exclude", `%q is not a volume or a pattern, such as "cache" or "data/thumbs/**".`, entry)
+		if !isValidExclusion(gopath.Clean(entry), p.Scope) || slices.Contains(strings.Split(entry, "/"), "..") {
+			r.rejectBackupField("exclude", `%q is not a volume, a folder or a pattern, such as "cache", "/mnt/films" or "data/thumbs/**".`, entry)
 		}
 		p.Exclude = append(p.Exclude, gopath.Clean(entry))
 	}
+}
+
+// isValidExclusion checks the syntax of an entry of backup.exclude. The name of a folder is no pattern, so it may have any character.
+func isValidExclusion(entry string, scope app.Scope) bool {
+	folder := scope.FolderOf(entry)
+	if folder == "" && app.IsServerEntry(entry) {
+		return entry != "/"
+	}
+	_, err := gopath.Match(strings.TrimPrefix(entry, folder), "")
+	return err == nil
 }
 
 // rejectBackupField records a validation error for the field of "backup" with the given name.

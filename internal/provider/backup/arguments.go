@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	gopath "path"
@@ -9,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/hashicorp/terraform-plugin-framework/path"
@@ -18,6 +18,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/agent"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
 // This file validates the arguments of a homelabops_backup and converts them to install.Backup, which installs the agents that run restic.
@@ -69,26 +70,33 @@ func readArguments(m *model) *parsedArguments {
 	return d
 }
 
-// defaultCheckRead is the default of check.read, the share of the data that each check of the repository downloads.
-const defaultCheckRead = "5%"
+// defaultCheck reads a small repository completely each week, and a large one in the course of 20 weeks, because downloads may cost money.
+var defaultCheck = backup.Check{Every: 7 * 24 * time.Hour, Percent: 5, ReadsAllUpTo: humanize.GiByte}
 
 func (d *parsedArguments) readCheck(check types.Object) {
+	d.Settings.Check = defaultCheck
 	var m checkModel
 	if !argument.IsSet(check) || !d.DecodeFields(context.Background(), path.Root("check"), check, &m) {
 		return
 	}
 
-	d.Settings.Check.Every = argument.ParseInterval(m.Every.ValueString())
-	if argument.IsSet(m.Every) && d.Settings.Check.Every <= 0 {
+	if argument.IsSet(m.Every) {
+		d.Settings.Check.Every = argument.ParseInterval(m.Every.ValueString())
+	}
+	if d.Settings.Check.Every <= 0 {
 		d.reject("check", `check.every is %s, which is not an interval such as "7d" or "12h".`, m.Every)
 	}
+	if !argument.IsSet(m.Read) {
+		return
+	}
 
-	digits, isPercentage := strings.CutSuffix(cmp.Or(m.Read.ValueString(), defaultCheckRead), "%")
+	digits, isPercentage := strings.CutSuffix(m.Read.ValueString(), "%")
 	percent, err := strconv.ParseUint(digits, 10, 8)
 	if !isPercentage || err != nil || percent > 100 {
 		d.reject("check", `check.read is %s. Write a whole percentage from "0%%" to "100%%".`, m.Read)
 	}
 	d.Settings.Check.Percent = int(percent)
+	d.Settings.Check.ReadsAllUpTo = 0
 }
 
 // maxUploadLimit is the highest upload_limit, in KiB per second. restic converts the limit to bytes, in an integer that has 32 bits on ARM.

@@ -63,10 +63,11 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 					"besides those of the last 48 hours. Without it, none is deleted.",
 			},
 			"check": schema.SingleNestedAttribute{
-				Optional: true, MarkdownDescription: "[Checks the repository](../guides/backup.md#notice-a-failure) for damage, after a scheduled backup.",
+				Optional: true, MarkdownDescription: "Settings of the [check of the repository](../guides/backup.md#notice-a-failure), which is always on.",
 				Attributes: map[string]schema.Attribute{
-					"every": schema.StringAttribute{Required: true, MarkdownDescription: "Interval, such as `7d`."},
-					"read":  text("Share of the data that each check downloads, from `0%` to `100%`. Each check reads the next part. Defaults to `5%`."),
+					"every": text("Interval between checks. Defaults to `7d`."),
+					"read": text("Share of the data that each check downloads, from `0%` to `100%`. Each check reads the next part. " +
+						"Defaults to `5%`, or to all of a repository of up to 1 GiB."),
 				},
 			},
 			"upload_limit": schema.StringAttribute{

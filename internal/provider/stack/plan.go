@@ -164,6 +164,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		warnings = slices.Concat(change.Warnings, change.WarningsWithoutChange())
 	}
 	resp.Diagnostics.Append(diags...)
+	resp.Diagnostics.Append(r.checkUndecided(ctx, change, next.OccasionOf(state == nil, !unchanged))...)
 
 	shown, diags := r.NotesFilter(req, resp).Filter(ctx, warnings)
 	resp.Diagnostics.Append(slices.Concat(diags, outcome.Warnings(noun, draft.Input.Name, shown), r.healthWarnings(ctx, change, memory))...)
@@ -181,6 +182,18 @@ func (r *Resource) computeChange(d *stack.Draft, state *model, memory stack.Priv
 		prior.Edited = edited
 	}
 	return d.Plan(prior, memory)
+}
+
+// checkUndecided checks that each place to which the services can write is in the stack's backups, or is excluded from them.
+func (r *Resource) checkUndecided(ctx context.Context, c stack.Change, occasion workload.Occasion) diag.Diagnostics {
+	scope := workload.BackupScope{Name: c.Input.Name, Backup: c.Backup, DatabaseFolders: c.Project.DatabaseFolders}
+	for _, s := range c.Services {
+		scope.Wants = append(scope.Wants, s.Want)
+	}
+	if c.IsRescue() {
+		occasion = workload.Rescue
+	}
+	return r.CheckUndecided(ctx, scope, occasion)
 }
 
 func isMissingFile(file string) bool {

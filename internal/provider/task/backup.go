@@ -26,12 +26,17 @@ type Backup struct {
 	ID    string    `json:"id"`
 	Time  time.Time `json:"time"`
 	Size  int64     `json:"size_bytes"`
-	Added int64     `json:"added_bytes"` // the bytes that the backup added to the repository
+	Added int64     `json:"added_bytes"`     // the bytes that the backup added to the repository
+	Lacks []string  `json:"lacks,omitempty"` // what the backup lacks although the user hasn't excluded it
 }
 
 func (b Backup) String() string {
-	return fmt.Sprintf("Backup %s of %s is in %s: %s of files. It added %s to the repository.", b.ID, b.Name, b.To,
+	text := fmt.Sprintf("Backup %s of %s is in %s: %s of files. It added %s to the repository.", b.ID, b.Name, b.To,
 		humanize.IBytes(uint64(b.Size)), humanize.IBytes(uint64(b.Added)))
+	if len(b.Lacks) > 0 {
+		text += fmt.Sprintf(" IT LACKS %s. `terraform plan` says what to do.", strings.Join(b.Lacks, ", "))
+	}
+	return text
 }
 
 // BackUp backs up a stack, an App or an instance to each of its repositories. If name is empty, it backs up all workloads that have the argument
@@ -131,5 +136,5 @@ func (r Runner) backUpTo(ctx context.Context, project inventory.Project, t targe
 		return Backup{}, fmt.Errorf("the backup was made, but its ID could not be read: %w", cmp.Or(err, errors.New("the repository doesn't list it")))
 	}
 	s := snapshots[index]
-	return Backup{Name: t.name, To: to, ID: s.ID, Time: s.Time.UTC(), Size: s.Size, Added: s.Added}, nil
+	return Backup{Name: t.name, To: to, ID: s.ID, Time: s.Time.UTC(), Size: s.Size, Added: s.Added, Lacks: s.Lacks}, nil
 }

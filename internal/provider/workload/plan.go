@@ -142,6 +142,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		resp.Diagnostics.Append(outcome.Warnings(r.Noun, p.Draft.Want.App.Name, limits.Warnings(p.IsNew(), WrittenDeadline(limits.Rollout)))...)
 	}
 	resp.Diagnostics.Append(p.claimPorts(ctx)...)
+	resp.Diagnostics.Append(p.checkUndecided(ctx, len(argument.EditsOf(req.Config, req.State.Raw).Names) > 0)...)
 	looks := (changes || r.Connection.RepeatsNotes) && r.Connection.Known() && !resp.Diagnostics.HasError()
 	resp.Diagnostics.Append(p.review(ctx, looks)...)
 	p.notePlacement()

@@ -53,7 +53,19 @@ func AgentsIn(project inventory.Project, points *restore.Store, name string) (al
 		}
 		all = append(all, a)
 	}
+	slices.SortFunc(all, func(a, b Agent) int { return strings.Compare(a.Name, b.Name) }) // all callers of On must choose the same agent
 	return all, err
+}
+
+// NamesIn returns the names of the homelabops_backup resources that have an agent in a project, sorted.
+func NamesIn(project inventory.Project) (names []string) {
+	for _, raw := range project.Instances {
+		var settings Settings
+		if json.Unmarshal([]byte(raw.Config[app.KeyAgent]), &settings) == nil && settings.Name != "" {
+			names = append(names, settings.Name)
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
 // ErrNoAgent means that no agent of a backup is running on the node where one is needed.

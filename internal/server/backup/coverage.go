@@ -30,7 +30,7 @@ const (
 // Item is an entry of the coverage report: a volume, server folder or network share that a stack, an App or an instance mounts.
 type Item struct {
 	Owner, Kind, Source string
-	LastSuccess         time.Time // start of the latest successful backup that contains the item; zero if there is none
+	LastSuccess         time.Time // time of the latest successful backup that contains the item; zero if there is none
 	Reason              string    // why no backup contains the item
 	Excluded            []string  // patterns of the files that the backup skips
 }
@@ -63,7 +63,7 @@ func Coverage(ctx context.Context, points *restore.Store, name string) ([]Item, 
 			if name == app.LogDevice {
 				continue
 			}
-			for _, item := range c.deviceItems(raw, device) {
+			for _, item := range c.deviceItems(raw, name, device) {
 				all[item.Owner+" "+item.Kind+" "+item.Source] = item
 			}
 		}
@@ -83,10 +83,19 @@ func (c coverage) shareItems(raw incus.Instance) (all []Item) {
 		if app.BackupOf(raw.Config).HasShare(share.String()) {
 			all = append(all, c.folderItems(raw, share.String())...)
 		} else {
-			all = append(all, Item{Owner: ownerOf(raw), Kind: FolderKind, Source: share.String(), Reason: "it is a share that is not in backup.folders"})
+			reason := whyOutside(raw, share.String(), "it is a share that is not in backup.folders")
+			all = append(all, Item{Owner: ownerOf(raw), Kind: FolderKind, Source: share.String(), Reason: reason})
 		}
 	}
 	return all
+}
+
+// whyOutside returns the reason why a place of an instance is outside its backups: that it is excluded, or else the given one.
+func whyOutside(raw incus.Instance, place, otherwise string) string {
+	if app.BackupOf(raw.Config).ExcludesPlace(place) {
+		return "it is in backup.exclude"
+	}
+	return otherwise
 }
 
 // coverage holds the inputs of a coverage report.
@@ -108,14 +117,14 @@ func (c coverage) isBackedUpHere(raw incus.Instance) bool {
 }
 
 // deviceItems returns the items for a device of an instance, or nil if the device mounts no data.
-func (c coverage) deviceItems(raw incus.Instance, device map[string]string) (all []Item) {
+func (c coverage) deviceItems(raw incus.Instance, deviceName string, device map[string]string) (all []Item) {
 	if device["type"] == "disk" && device["pool"] != "" && device["source"] != "" {
 		name, _, _ := strings.Cut(device["source"], "/") // the source may be "<volume>/<path>"
-		return []Item{c.volumeItem(raw, device["pool"], name)}
+		return []Item{c.volumeItem(raw, deviceName, device["pool"], name)}
 	}
 	source, isData := app.ServerDataPath(device) // false for system paths, and for devices that mount no folder of the server
-	folders := app.BackupOf(raw.Config).Folders
-	if !isData && !slices.Contains(folders, device["source"]) {
+	isPlace := len(WritablePlaces(map[string]map[string]string{deviceName: device}, nil)) > 0
+	if !isData && !isPlace && !slices.Contains(app.BackupOf(raw.Config).Folders, device["source"]) {
 		return nil
 	}
 	return c.folderItems(raw, cmp.Or(source, device["source"]))
@@ -145,8 +154,8 @@ func (c coverage) folderItem(raw incus.Instance, source string) Item {
 	case !c.isBackedUpHere(raw):
 		item.Reason = notIncludedReason(config)
 	case folder == "":
-		item.Reason = "it is not in backup.folders"
-	case slices.ContainsFunc(config.Exclude, func(entry string) bool { return app.PathIsWithin(source, strings.TrimSuffix(entry, "/**")) }):
+		item.Reason = whyOutside(raw, source, "it is not in backup.folders")
+	case config.ExcludesPlace(source) && !config.ExcludesPlace(path.Dir(folder)): // an entry above one of backup.folders leaves that folder in the backup
 		item.Reason = "it is in backup.exclude"
 	default:
 		item.Excluded = config.ExcludedIn(source)
@@ -156,14 +165,14 @@ func (c coverage) folderItem(raw incus.Instance, source string) Item {
 }
 
 // volumeItem returns the item for a custom volume that an instance mounts.
-func (c coverage) volumeItem(raw incus.Instance, pool, name string) Item {
+func (c coverage) volumeItem(raw incus.Instance, deviceName, pool, name string) Item {
 	item := Item{Owner: ownerOf(raw), Kind: VolumeKind, Source: name}
 	at := slices.IndexFunc(c.volumes, func(v volume.Stored) bool {
 		holder := v.Identity().Owner()
 		return v.Pool == pool && v.Name == name && (holder == item.Owner || holder == raw.Config[app.KeyApp])
 	})
 	if at < 0 {
-		item.Reason = "it is an external or existing volume"
+		item.Reason = whyOutside(raw, deviceName, "it is an external or existing volume")
 		return item
 	}
 

@@ -22,13 +22,14 @@ const ManifestFile = "backup.json"
 type Manifest struct {
 	Format  int       `json:"format"`
 	Owner   string    `json:"owner"` // name of the stack, App or instance that was backed up
-	Time    time.Time `json:"time"`
+	Time    time.Time `json:"time"`  // the moment of the data
 	Apps    []App     `json:"apps"`
 	Volumes []Volume  `json:"volumes"`
 
 	Folders       []Folder `json:"folders,omitempty"`
 	Exclude       []string `json:"exclude,omitempty"` // the user's backup.exclude: volume keys, and patterns within volumes or folders
 	ExcludeCaches bool     `json:"exclude_caches,omitempty"`
+	Layouts       []Layout `json:"layouts,omitempty"` // of the owner's own instances; see KnownLayouts
 }
 
 // Folder describes a server folder in a backup.
@@ -48,6 +49,18 @@ func (m Manifest) Excluded() []string {
 		return append(slices.Clone(m.Exclude), "folders with a CACHEDIR.TAG")
 	}
 	return m.Exclude
+}
+
+// Items returns the contents of the backup in the form of Status.SavedItems.
+func (m Manifest) Items() []string {
+	all := []string{}
+	for _, v := range m.Volumes {
+		all = append(all, VolumeKey(v.Identity))
+	}
+	for _, f := range m.Folders {
+		all = append(all, f.Path)
+	}
+	return all
 }
 
 // VolumeKey returns "<App or stack>/<replica>/<configured name>" for a volume. Unlike the volume's name in Incus, this stays the same when a new
@@ -82,9 +95,13 @@ type Volume struct {
 // AsSeed returns the identity under which the volume of a cluster member is backed up. The identity omits the replica, so that it is the same
 // whichever member provides the data.
 func AsSeed(v volume.Identity) volume.Identity {
-	const noReplica, isShared = "", true // name it like a volume that all replicas share: "<App>-<volume>"
-	name := app.VolumeName(v.Owner(), noReplica, v.Config[app.KeyVolume], isShared)
+	name := seedName(v.Owner(), v.Config[app.KeyVolume])
 	return volume.Identity{Name: name, Config: inventory.Patched(v.Config, map[string]string{app.KeyReplica: ""})}
+}
+
+func seedName(appName, key string) string {
+	const noReplica, isShared = "", true // name it like a volume that all replicas share: "<App>-<volume>"
+	return app.VolumeName(appName, noReplica, key, isShared)
 }
 
 // Describe returns the manifest for a backup of an owner's current instances and volumes.
@@ -107,6 +124,9 @@ func Describe(owner string, l restore.Live, now time.Time) Manifest {
 				Name: tags.App, Type: tags.Type, Image: app.BackupOf(raw.Config).Image, Digest: tags.Digest, Version: tags.Version,
 				Upstream: upstreamKeys[tags.App], Retried: raw.Config[app.KeyRetried] != "", Pages: raw.Config[app.KeyPages],
 			})
+		}
+		if tags.Phase == app.Active && upstreamKeys[tags.App] == "" {
+			m.Layouts = append(m.Layouts, LayoutOf(raw))
 		}
 		hasVM = hasVM || raw.Type == "virtual-machine"
 	}
@@ -160,14 +180,19 @@ func (m Manifest) For(owner string, upstreams map[string]string) Manifest {
 type Snapshot struct {
 	ID       string            `json:"id"` // restic's short ID
 	Owner    string            `json:"owner"`
-	Origin   string            `json:"origin"` // a hash of the server and the project; empty if the user has changed the snapshot's host or removed its tags
-	Time     time.Time         `json:"time"`
+	Origin   string            `json:"origin"`         // a hash of the server and the project; empty if the user has changed the snapshot's host or removed its tags
+	Time     time.Time         `json:"time"`           // the moment of its data; for a backup of release 025ea623 or earlier, the start of its upload
 	Size     int64             `json:"size"`           // total size of its files, in bytes
 	Logs     int64             `json:"logs,omitempty"` // the part of Size that is a database's write-ahead logs
 	Added    int64             `json:"added"`          // bytes that it added to the repository
 	Versions map[string]string `json:"versions"`
 	Manual   bool              `json:"manual,omitempty"` // created by `backup now`
 	Failed   bool              `json:"failed,omitempty"` // the agent tagged it as failed, because restic could not read all files
+
+	// Lacks names what the backup lacks although the user hasn't excluded it: undecided places (see Place), and tablespaces.
+	Lacks []string `json:"lacks,omitempty"`
+	// RecoveredAt is when the server that made this backup last restored the owner from a backup. It is zero if that never happened.
+	RecoveredAt time.Time `json:"recovered_at,omitzero"`
 
 	// Complete is set if restic read all files. Unverified is set instead if the record of that was lost, for example by `restic tag --set`.
 	Complete   bool `json:"complete"`

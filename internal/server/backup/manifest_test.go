@@ -23,7 +23,7 @@ func TestFirstManifestOpensUnderAnotherName(t *testing.T) {
 	}
 	const want = "{1 copy 2026-12-28 03:30:00 +0000 UTC [{copy generic-stateful wiki:2 sha256:ab 2  true } {pg postgres   17.6 db false }] " +
 		"[{{copy-0-data map[user.homelab-ops.app:copy]} wiki-0-data 1 true false} " +
-		"{{pg-0-data-g0 map[user.homelab-ops.app:pg]} wiki-db-0-data-g0 2 false false}] [] [] false}"
+		"{{pg-0-data-g0 map[user.homelab-ops.app:pg]} wiki-db-0-data-g0 2 false false}] [] [] false []}"
 	if got := fmt.Sprint(m.For("copy", map[string]string{"db": "pg"})); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

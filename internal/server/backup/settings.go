@@ -46,10 +46,12 @@ type Settings struct {
 	UploadLimit      uint64         `json:"upload_limit,omitempty"` // in KiB per second; 0 means unlimited
 }
 
-// Check configures the periodic `restic check` of the repository. The zero value disables the check.
+// Check configures the periodic `restic check` of the repository.
 type Check struct {
 	Every   time.Duration `json:"every"`
 	Percent int           `json:"percent"` // share of the repository's data that each check reads
+	// ReadsAllUpTo is the size in bytes up to which a repository is read completely, whatever Percent says.
+	ReadsAllUpTo int64 `json:"reads_all_up_to,omitempty"`
 }
 
 // Secrets is the content of SecretsFile. The monitor, an agent that sends alerts about unhealthy workloads, uses the same format.

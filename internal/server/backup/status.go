@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -10,15 +11,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// This file stores the results of backups, restore drills (test restores) and other tasks on the agent's instance, and derives the warnings that a
-// plan shows from them. An owner is the stack or App that a backup belongs to.
+// This file stores the results of backups, restore drills (test restores) and other tasks on the agent's instance.
+// An owner is the stack or App that a backup belongs to.
 
 // These are the prefixes of the configuration keys that hold a Status. Unlike the provider's tags, these keys are inherited by the instance that
 // replaces an agent.
 const (
-	statusPrefix = "user.backup."
-	drillPrefix  = "user.backup-drill."
-	taskPrefix   = "user.backup-task."
+	statusPrefix   = "user.backup."
+	drillPrefix    = "user.backup-drill."
+	taskPrefix     = "user.backup-task."
+	recoveryPrefix = "user.backup-recovery."
 )
 
 // WholeRun is the pseudo-owner whose Status covers the work that concerns all owners: pruning, the schedule, and the request to the user's ping URL.
@@ -31,7 +33,7 @@ type Status struct {
 	Began       time.Time     `json:"began,omitzero"`
 	Running     bool          `json:"running,omitempty"`
 	Error       string        `json:"error,omitempty"`
-	LastSuccess time.Time     `json:"good,omitzero"`    // start of the latest successful backup
+	LastSuccess time.Time     `json:"good,omitzero"`    // the moment of the data in the latest successful backup
 	Pause       time.Duration `json:"pause,omitempty"`  // how long the instances were frozen
 	Failed      []string      `json:"failed,omitempty"` // IDs of the snapshots that restic saved during failed backups
 
@@ -48,6 +50,9 @@ type Status struct {
 
 	UntaggedIDs []string `json:"unmarked,omitempty"` // the IDs in Failed that may not be tagged as failed in the repository yet
 	Loss        string   `json:"loss,omitempty"`     // a message if the latest successful backup shows that most of the data has disappeared
+
+	Lacks       []string `json:"lacks,omitempty"`       // the undecided places at the latest successful backup; see Place
+	Tablespaces []string `json:"tablespaces,omitempty"` // the folders outside that backup in which PostgreSQL has data
 }
 
 // Mounts describes the file systems in a folder. The keys are their paths below the folder, with "/" for the folder itself, and the values say what
@@ -71,15 +76,25 @@ func (a Agent) SetTask(ctx context.Context, t Task, s Status) error {
 	return a.writeStatus(ctx, taskPrefix+string(t), s)
 }
 
+// LastCheck returns the status of the latest check of the repository, by any of the agents.
+func (all Agents) LastCheck() (latest Status) {
+	for _, a := range all {
+		if s := a.Task(Checking); s.Began.After(latest.Began) {
+			latest = s
+		}
+	}
+	return latest
+}
+
 // FailedCheck returns an error with the cause and advice if the latest check of the repository failed, and nil otherwise.
-func (a Agent) FailedCheck() error {
-	s := a.Task(Checking)
+func (all Agents) FailedCheck() error {
+	s := all.LastCheck()
 	if s.Error == "" {
 		return nil
 	}
-	return fmt.Errorf("the check of the repository at %s has failed. No backup is deleted until a check passes.\n\n%s\n\n"+
+	return fmt.Errorf("the check of the repository at %s has failed, so some backups may be damaged. No backup is deleted until a check passes.\n\n%s\n\n"+
 		"To repair it, see %sguides/backup.md#repair-the-repository. Then run `incus exec --project %s %s -- backup check`",
-		When(s.Began), s.Error, app.ManualURL, a.Settings.Project, a.Name)
+		When(s.Began), s.Error, app.ManualURL, all[0].Settings.Project, all[0].Name)
 }
 
 // maxFailed limits the length of Status.Failed. The snapshots whose IDs are dropped from the list stay in the repository.
@@ -137,12 +152,42 @@ func (all Agents) FailedDrill(owner string) (last time.Time) {
 	return last
 }
 
+// RecordRecovery records that an owner was restored from a backup at the given time. Until the owner's next backup, the restored one is its last.
+func (all Agents) RecordRecovery(ctx context.Context, from Snapshot, m Manifest, at time.Time) (err error) {
+	s := Status{Began: at.UTC(), LastSuccess: from.Time.UTC(), SavedItems: m.Items(), Lacks: from.Lacks}
+	for _, a := range all {
+		if a.isInService() {
+			err = errors.Join(err, a.writeStatus(ctx, recoveryPrefix+from.Owner, s))
+		}
+	}
+	return err
+}
+
+// RecoveredAt returns when an owner was last restored from a backup on this server, or the zero time.
+func (all Agents) RecoveredAt(owner string) time.Time { return all.latest(recoveryPrefix)[owner].Began }
+
 // Statuses returns the most recent backup status of each owner across all agents.
 func (all Agents) Statuses() map[string]Status {
+	statuses := all.latest(statusPrefix)
+	delete(statuses, WholeRun)
+
+	for owner, restored := range all.latest(recoveryPrefix) {
+		if s := statuses[owner]; s.LastSuccess.IsZero() {
+			s.LastSuccess = restored.LastSuccess
+			s.SavedItems = restored.SavedItems
+			s.Lacks = restored.Lacks
+			statuses[owner] = s
+		}
+	}
+	return statuses
+}
+
+// latest is like Agent.readStatuses, and chooses the most recent status if several agents have one.
+func (all Agents) latest(prefix string) map[string]Status {
 	latest := map[string]Status{}
 	for _, a := range all {
-		for owner, s := range a.Statuses() {
-			if owner != WholeRun && !s.Began.Before(latest[owner].Began) {
+		for owner, s := range a.readStatuses(prefix) {
+			if !s.Began.Before(latest[owner].Began) {
 				latest[owner] = s
 			}
 		}
@@ -158,75 +203,4 @@ func (all Agents) LastDrill(owner string) (last time.Time) {
 		}
 	}
 	return last
-}
-
-// The titles of the warnings.
-const (
-	FailedTitle  = "Backup failed"
-	OverdueTitle = "Backup is overdue"
-	FurtherTitle = "Further backup failed or is overdue" // Terraform shows only one warning with each title
-	CheckTitle   = "Backup check failed"
-	LossTitle    = "Backup has lost most of its data"
-)
-
-// When formats a time for a message.
-func When(at time.Time) string {
-	if at.IsZero() {
-		return "none"
-	}
-	return at.UTC().Format("2006-01-02 15:04:05 UTC")
-}
-
-// Advice returns a sentence that tells the user how to start a backup.
-func (a Agent) Advice() string {
-	return fmt.Sprintf("To back up now, run `homelabops backup --project %s`.", a.Settings.Project)
-}
-
-// Warnings returns warnings if the owner's backup has failed, is overdue, or has lost most of its data.
-func (all Agents) Warnings(owner string, now time.Time) app.Warnings {
-	warnings := all.failureWarnings(owner, now)
-	if loss := all.Statuses()[owner].Loss; loss != "" {
-		warnings = append(warnings, app.Warning{Title: LossTitle, Brief: "has lost most of its data", Text: loss + "."})
-	}
-	return warnings
-}
-
-// failureWarnings returns a warning if an owner's backup has failed or is overdue.
-func (all Agents) failureWarnings(owner string, now time.Time) app.Warnings {
-	status := all.Statuses()[owner]
-
-	// Find the node whose agent recorded this status.
-	node := ""
-	for _, a := range all {
-		if own, has := a.Statuses()[owner]; has && own.Began.Equal(status.Began) {
-			node = a.Node()
-		}
-	}
-
-	a, err := all.On(node) // if no agent runs there, err becomes the warning
-	since := status.LastSuccess
-	// A backup is overdue relative to the last successful one. If there is none, count from the agent's creation or its latest run, whichever is later. A
-	// run that had seen the owner would have left a status, so an owner without a status is newer than that run, and has missed no backup before it.
-	if since.IsZero() {
-		since = a.CreatedAt
-		if began := a.Statuses()[WholeRun].Began; began.After(since) {
-			since = began
-		}
-	}
-
-	warning := app.Warning{Title: OverdueTitle, Brief: "is overdue"}
-	switch last := "Last good backup: " + When(status.LastSuccess) + "."; {
-	case err != nil:
-		warning.Text = fmt.Sprintf("%s. %s", err, last)
-	case status.Error != "":
-		warning.Title, warning.Brief = FailedTitle, "has failed"
-		warning.Text = fmt.Sprintf("%s\n\n%s %s", status.Error, last, a.Advice())
-	case !a.Settings.Overdue(since, now):
-		return nil
-	case status.Running:
-		warning.Text = fmt.Sprintf("a backup has been running since %s. %s", When(status.Began), last)
-	default:
-		warning.Text = fmt.Sprintf("the schedule %q has made no backup in time. %s %s", a.Settings.Schedule, last, a.Advice())
-	}
-	return app.Warnings{warning}
 }

@@ -41,6 +41,8 @@ type Startup struct {
 	Retry bool
 	// Tries is the number of start attempts if the instance starts on the data of another instance; see TriesAfter. Otherwise it is 0.
 	Tries int
+	// IsRestored is set if the instance starts on data that was just restored from a backup.
+	IsRestored bool
 	// Listens is set if the instance must listen on the image's port. Otherwise, that port is only a guess, and the health gate can pass without it.
 	Listens bool
 	// Patience is how long the health checks of a new instance may fail before the first success. 0 means until the deadline.

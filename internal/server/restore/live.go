@@ -59,6 +59,11 @@ func (s *Store) addLiveVolumes(ctx context.Context, l Live, project inventory.Pr
 	return l, err
 }
 
+// HasVolume reports whether one of the managed volumes has this name.
+func (l Live) HasVolume(name string) bool {
+	return slices.ContainsFunc(l.Volumes, func(v volume.Stored) bool { return v.Name == name })
+}
+
 // Mounts reports whether any of the instances mounts v.
 func (l Live) Mounts(v volume.Stored) bool {
 	return slices.ContainsFunc(l.Instances, func(raw incus.Instance) bool {

@@ -55,7 +55,7 @@ func (s *Store) tagMove(ctx context.Context, v Stored, value string) error {
 	return s.setTags(ctx, s.at(v.Location), v.Pool, v.Name, map[string]string{app.KeyMove: value})
 }
 
-// SetAside keeps a shadow for the user to inspect. It detaches and renames the volume and removes the provider's tags, so that the volume no longer
+// SetAside keeps a volume, such as a shadow, for the user to inspect. It detaches and renames the volume and removes the provider's tags, so that the volume no longer
 // belongs to any App or stack. why is the explanation in the warning to the user.
 func (s *Store) SetAside(ctx context.Context, v Stored, why string) error {
 	name := s.timestampedName("old-" + v.Name)
@@ -65,8 +65,11 @@ func (s *Store) SetAside(ctx context.Context, v Stored, why string) error {
 	if err := s.at(v.Location).RenameStoragePoolVolume(ctx, v.Pool, v.Name, name); err != nil {
 		return err
 	}
-	s.Warn(Kept, "volume %s on node %s is kept as %s: %s. To delete it, run `incus storage volume delete %s %[3]s --target %[2]s`.",
-		v.Name, v.Node, name, why, v.Pool)
+	subject, target := v.Name, ""
+	if v.Node != "" {
+		subject, target = v.Name+" on node "+v.Node, " --target "+v.Node
+	}
+	s.Warn(Kept, "volume %s is kept as %s: %s. To delete it, run `incus storage volume delete %s %[2]s%[5]s`.", subject, name, why, v.Pool, target)
 
 	removed := map[string]string{}
 	for key := range v.Config {

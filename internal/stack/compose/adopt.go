@@ -5,7 +5,6 @@ import (
 	"path"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -66,8 +65,8 @@ func (r *reader) findAdopted() {
 	notYetCopied := slices.DeleteFunc(r.writtenFolders(), func(source string) bool {
 		return slices.ContainsFunc(copied, func(folder string) bool { return app.PathIsWithin(folder, source) })
 	})
-	r.adoptableFolders = outermost(r.writtenFolders())
-	r.replacedFolders = outermost(slices.Concat(copied, notYetCopied))
+	r.adoptableFolders = Outermost(r.writtenFolders())
+	r.replacedFolders = Outermost(slices.Concat(copied, notYetCopied))
 
 	// Warn if the stack has volumes only because of earlier copies. On a new server, its configuration would create no volume to restore a backup into.
 	if len(r.adoptableFolders)+len(r.project.Volumes) == 0 && len(r.replacedFolders) > 0 {
@@ -81,8 +80,8 @@ func (r *reader) findAdopted() {
 	}
 }
 
-// outermost returns the folders that are not inside any of the others.
-func outermost(folders []string) (all []string) {
+// Outermost returns the folders that are not inside any of the others.
+func Outermost(folders []string) (all []string) {
 	for _, folder := range slices.Sorted(slices.Values(folders)) { // a parent sorts before its children
 		if containingFolder(folder, all) == "" {
 			all = append(all, folder)
@@ -169,6 +168,14 @@ func (c *converter) noteDatabase() {
 // Database identifies a database service that stores its data in a folder of the server.
 type Database struct{ Service, Folder string }
 
+// databaseFolders returns the server folders in which databases keep their data.
+func (r *reader) databaseFolders() (all []string) {
+	for _, d := range r.unprotectedDatabases {
+		all = append(all, d.Folder)
+	}
+	return all
+}
+
 // noteUnprotectedDatabases warns about all databases in server folders, and suggests the adopt_folders line that would protect them.
 func (r *reader) noteUnprotectedDatabases() {
 	if len(r.unprotectedDatabases) == 0 {
@@ -190,7 +197,7 @@ func (r *reader) noteUnprotectedDatabases() {
 func AdoptLine(folders []string) string {
 	var quoted []string
 	for _, folder := range slices.Compact(slices.Sorted(slices.Values(folders))) {
-		quoted = append(quoted, strconv.Quote(folder))
+		quoted = append(quoted, Quote(folder))
 	}
 	return "adopt_folders = [" + strings.Join(quoted, ", ") + "]"
 }

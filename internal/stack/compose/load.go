@@ -116,7 +116,8 @@ func (r *reader) load(ctx context.Context) (*Project, error) {
 	notes := slices.Concat(r.ignoredNotes(), r.differenceNotes(services), r.notes)
 	return &Project{
 		Services: services, Digest: projectDigest(services), Notes: notes, Folders: r.volumeFolders, Env: r.env, Settings: r.levelSettings,
-		MissingFolders: r.missingFolders, Overlays: r.overlayNetworks(), InactiveProfiles: r.inactiveProfiles(), DockerFolders: r.dockerFolders,
+		DatabaseFolders: r.databaseFolders(),
+		MissingFolders:  r.missingFolders, Overlays: r.overlayNetworks(), InactiveProfiles: r.inactiveProfiles(), DockerFolders: r.dockerFolders,
 		NestsPWD: hasNestedFiles && (r.anyFileContains("$PWD") || r.anyFileContains("${PWD")),
 	}, nil
 }
@@ -316,10 +317,13 @@ func (r *reader) explainError(err error) error {
 	case strings.HasSuffix(text, " false schema"): // compose-go's message for an unknown key
 		text = "Compose has no key " + key + ". Check its spelling and its indentation"
 	case strings.Contains(text, "required variable"):
-		text += ". Set it in `variables`, `secrets_wo` or .env"
+		text += ". " + UnsetAdvice + ", `secrets_wo` or .env"
 	}
 	return &Error{where, text}
 }
+
+// UnsetAdvice begins the advice in each error about a variable without a value.
+const UnsetAdvice = "Set it in `variables`"
 
 const secretAdvice = "A secret works only in environment, command, entrypoint, healthcheck, configs, secrets and the options of a share. " +
 	"Move this value to `variables`"

@@ -100,6 +100,7 @@ type Project struct {
 	Services         []Service // in start order: each service comes after its dependencies
 	Digest           string    // hash of the configuration of all services
 	Notes            app.Warnings
+	DatabaseFolders  []string          // the folders of the server in which well-known databases keep their data
 	Folders          map[string]string // by volume key: the relative path or adopted folder that the volume replaces
 	DockerFolders    map[string]string // by volume key: the folder in which Docker stores the named volume
 	Env              Env

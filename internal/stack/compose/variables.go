@@ -252,7 +252,7 @@ func (r *reader) checkUnset(runs func(service string) bool) error {
 			if !slices.Contains([]string{"image", "ports", "volumes"}, v.keyPath[2]) {
 				empty[name] = true
 			} else if !r.hasIncludes || !r.definedInEnvFile(name) {
-				return &Error{v.location, fmt.Sprintf("the variable %s is not set. Set it in `variables` or in .env", name)}
+				return &Error{v.location, fmt.Sprintf("the variable %s is not set. %s or in .env", name, UnsetAdvice)}
 			}
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
@@ -11,74 +12,143 @@ import (
 
 // This file verifies the repository with `restic check`, periodically or on request. The result is stored on the agent's instance, as the status of
 // the task backup.Checking.
+//
+// A check runs without being asked and may take hours, so it must not hold up a backup. It therefore runs beside the agent's own backups, and takes
+// no lock in the repository, which would keep out the backups of other nodes and servers.
 
-// checkIfDue runs the periodic check if Settings.Check says that it is due. A failed check is repeated after every run, on the same data.
-func (p *Process) checkIfDue(ctx context.Context, self backup.Agent) error {
-	config, last := p.Settings.Check, self.Task(backup.Checking)
+// checkIfDue runs the periodic check if it is due. All agents of a backup share one repository, so only one of them checks it.
+func (p *Process) checkIfDue(ctx context.Context) error {
+	agents, err := p.readAgents(ctx)
+	if err != nil {
+		return err
+	}
+	const anyNode = ""
+	checker, err := agents.On(anyNode)
+	if err != nil || checker.Name != p.Settings.Instance || !isCheckDue(p.Settings.Check, agents.LastCheck(), p.Clock.Now()) {
+		return err
+	}
 
-	// Allow 5% of slack. Runs vary in length, and a check that is a few minutes short of being due must not slip to the next day's run.
-	age := p.Clock.Now().Sub(last.LastSuccess)
-	isRecent := age >= 0 && age < config.Every-config.Every/20
-	isDisabled := config.Every == 0
-	if isDisabled || (isRecent && last.Error == "") {
+	err = p.whileLocked(ctx, checkLockFile, IfFree, func() error {
+		return p.WithRepository(ctx, func() error {
+			if err := p.probeRepository(ctx); err != nil { // a repository that is offline is not damaged, and the backups report it
+				return err
+			}
+			all, _ := p.listBackups(ctx) // if that fails, the check finds the cause
+			return p.checkRepository(ctx, checkOptions(p.Settings.Check, agents.LastCheck(), all))
+		})
+	})
+	if errors.Is(err, ErrInUse) { // the last check is still running
 		return nil
 	}
+	return err
+}
 
-	if last.Error != "" {
-		return p.checkRepository(ctx, self, last.Options...)
-	}
-	if config.Percent == 0 { // check only the repository's structure, and read no data
-		return p.checkRepository(ctx, self)
+// isCheckDue reports whether a check is due. A failed check is repeated after every run.
+func isCheckDue(config backup.Check, last backup.Status, now time.Time) bool {
+	// Allow 5% of slack. Runs vary in length, and a check that is a few minutes short of being due must not slip to the next day's run.
+	age := now.Sub(last.LastSuccess)
+	isRecent := age >= 0 && age < config.Every-config.Every/20
+	return !isRecent || last.Error != ""
+}
+
+// checkOptions returns the options that select the data of the next check. all are the backups in the repository.
+func checkOptions(config backup.Check, last backup.Status, all []backup.Snapshot) []string {
+	switch {
+	case last.Error != "": // only the same data can show that the damage is repaired
+		return last.Options
+	case config.Percent == 0: // check only the repository's structure
+		return nil
+	case len(all) > 0 && estimateSize(all) <= config.ReadsAllUpTo:
+		return []string{"--read-data"}
 	}
 
 	// Read the parts of the repository in rotation. Given a percentage, restic would choose packs at random, and might never read some of them.
 	parts := 100 / config.Percent
 	nextPart := last.Checks%parts + 1 // last.Checks counts the checks that have passed
-	return p.checkRepository(ctx, self, "--read-data-subset", fmt.Sprintf("%d/%d", nextPart, parts))
+	return []string{"--read-data-subset", fmt.Sprintf("%d/%d", nextPart, parts)}
+}
+
+// estimateSize estimates the size of a repository as that of each owner's oldest backup, plus what the later ones have added. all must be sorted newest
+// first. Asking restic would take nearly as long as the check itself.
+func estimateSize(all []backup.Snapshot) (size int64) {
+	isCounted := map[string]bool{}
+	for _, s := range slices.Backward(all) {
+		if isCounted[s.Owner] {
+			size += s.Added
+		} else {
+			size += s.Size
+		}
+		isCounted[s.Owner] = true
+	}
+	return size
 }
 
 // checkNow implements the command `backup check`, which reads all data in the repository.
 func (p *Process) checkNow(ctx context.Context) error {
 	p.maxWait = time.Minute
-	self, _, err := p.readSelf(ctx)
+	err := p.whileLocked(ctx, checkLockFile, Exclusive, func() error {
+		return p.WithRepository(ctx, func() error { return p.checkRepository(ctx, []string{"--read-data"}) })
+	})
+	if err == nil {
+		p.Log.Print("the repository has no damage")
+	}
+	return err
+}
+
+// checkRepository runs `restic check`, stores its result, and reports a failure to ping_url. It stores nothing if it was canceled, or if a lock kept
+// it from confirming a failure.
+func (p *Process) checkRepository(ctx context.Context, options []string) error {
+	began := p.Clock.Now().UTC()
+	arguments := append([]string{"check", "--quiet"}, options...)
+	_, outcome := p.restic(ctx, append(arguments, "--no-lock")...)
+	// Without a lock, the packs that another client prunes meanwhile look lost. So a failure counts only if it repeats under the lock.
+	if outcome != nil && ctx.Err() == nil {
+		_, outcome = p.restic(ctx, arguments...)
+	}
+	if ctx.Err() != nil || exitedWith(outcome, ExitLocked) {
+		return outcome
+	}
+
+	agents, err := p.readAgents(ctx)
 	if err != nil {
 		return err
 	}
-
-	if err := p.WithRepository(ctx, func() error { return p.checkRepository(ctx, self, "--read-data") }); err != nil {
-		return err
-	}
-	if err := p.lastCheckError(ctx); err != nil {
-		return errors.Join(err, p.ping(ctx, err))
-	}
-	p.Log.Print("the repository has no damage")
-	return nil
-}
-
-// checkRepository runs `restic check` and stores its result. A check that finds damage is not an error here; use lastCheckError for that. It
-// returns an error if it was canceled, if the repository was locked, or if the result could not be stored.
-func (p *Process) checkRepository(ctx context.Context, self backup.Agent, options ...string) error {
-	s := self.Task(backup.Checking)
-	s.Began = p.Clock.Now().UTC()
+	s := agents.LastCheck()
+	s.Began = began
 	s.Options = options
-	_, err := p.restic(ctx, append([]string{"check", "--quiet"}, options...)...)
-	if ctx.Err() != nil || exitedWith(err, ExitLocked) {
-		return err
-	}
-
-	s.Error = p.Masked(err)
-	if err == nil {
-		s.LastSuccess = s.Began
+	s.Error = p.Masked(outcome)
+	if outcome == nil {
+		s.LastSuccess = began
 		s.Checks++
 	}
-	return self.SetTask(ctx, backup.Checking, s)
+	if err := p.recordCheck(ctx, agents, s); err != nil || outcome == nil {
+		return err
+	}
+
+	failure := p.lastCheckError(ctx)
+	return errors.Join(failure, p.ping(ctx, failure))
+}
+
+// recordCheck stores the status of a check on all running agents, so that it outlives the loss of a node.
+func (p *Process) recordCheck(ctx context.Context, agents backup.Agents, s backup.Status) (err error) {
+	for _, a := range agents {
+		if a.Running() {
+			err = errors.Join(err, a.SetTask(ctx, backup.Checking, s))
+		}
+	}
+	return err
 }
 
 // lastCheckError reads the stored result of the last check, and returns an error if that check failed.
 func (p *Process) lastCheckError(ctx context.Context) error {
-	self, _, err := p.readSelf(context.WithoutCancel(ctx))
+	agents, err := p.readAgents(context.WithoutCancel(ctx))
 	if err != nil {
 		return err
 	}
-	return self.FailedCheck()
+	return agents.FailedCheck()
+}
+
+// readAgents returns all agents of this backup. Unlike readSelf, it changes nothing in p, and so can be called beside a run.
+func (p *Process) readAgents(ctx context.Context) (backup.Agents, error) {
+	return backup.FindAgents(ctx, p.restoreStore, p.Settings.Name)
 }

@@ -15,17 +15,16 @@ import (
 // This file records and reports data loss, which means that a backup is less than half the size of its baseline, an earlier backup of the same owner.
 // loss.go contains the rule.
 
-// baselineTags returns the afterTag for the new backup, which names its baseline. If the user has accepted a loss, the backup has no baseline. If the
-// repository can't be listed, it returns no tag, because that failure must not prevent the backup.
-func (u *uploadJob) baselineTags(ctx context.Context) []string {
+// baselineTags returns the afterTag for the new backup, which names its baseline among the earlier backups. If the user has accepted a loss, the backup
+// has no baseline. It returns no tag if the repository could not be listed (listErr), because that failure must not prevent the backup.
+func (u *uploadJob) baselineTags(earlier []backup.Snapshot, listErr error) []string {
 	if u.acceptsLoss || u.acceptsFolders { // the flags -accept-loss and -accept-folders of `backup now`
 		return []string{afterTag + noBaseline}
 	}
-	all, err := u.listBackups(ctx)
-	if err != nil {
+	if listErr != nil {
 		return nil
 	}
-	return []string{afterTag + nextBaseline(all, u.owner, u.Settings.Origin(), u.Clock.Now())}
+	return []string{afterTag + nextBaseline(earlier, u.owner, u.Settings.Origin(), u.Clock.Now())}
 }
 
 // recordLoss sets or clears backup.Status.Loss, depending on whether the new backup, whose ID is savedID, has lost most of its data.
@@ -48,7 +47,7 @@ func (u *uploadJob) recordLoss(ctx context.Context, savedID string) {
 	u.Log.Printf("%s: %s", u.owner, u.status.Loss)
 }
 
-// dataLossError returns the recorded backup.Status.Loss messages of all of the agent's owners as one error, or nil if there are none.
+// dataLossError returns the backup.Status.DataWarnings of all of the agent's owners as one error, or nil if there are none.
 func (p *Process) dataLossError(ctx context.Context) error {
 	self, project, err := p.readSelf(context.WithoutCancel(ctx))
 	if err != nil {
@@ -56,12 +55,12 @@ func (p *Process) dataLossError(ctx context.Context) error {
 	}
 	workloads := p.workloadsOf(self, project)
 	for _, owner := range slices.Sorted(maps.Keys(workloads)) {
-		loss := self.Statuses()[owner].Loss
+		status := self.Statuses()[owner]
 		if w := workloads[owner]; w.isCluster() { // the agent of another node may have taken the cluster's last backup
-			loss = w.lastStatus.Loss
+			status = w.lastStatus
 		}
-		if loss != "" {
-			err = errors.Join(err, fmt.Errorf("%s: %s", owner, loss))
+		for _, w := range status.DataWarnings() {
+			err = errors.Join(err, fmt.Errorf("%s: %s", owner, w.Text))
 		}
 	}
 	return err

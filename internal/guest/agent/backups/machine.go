@@ -59,6 +59,9 @@ type Usage struct {
 	Files       int       // number of regular files
 	Bytes       uint64    // disk space used by those files
 	OldestCtime time.Time // the earliest ctime of any file or folder
+	// DatabaseLinks holds the targets of the symbolic links through which PostgreSQL reaches its tablespaces and its write-ahead log. The keys are
+	// the paths of the links in the volume.
+	DatabaseLinks map[string]string
 }
 
 // LockMode says whether several processes can hold a lock at the same time.

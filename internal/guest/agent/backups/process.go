@@ -109,7 +109,7 @@ func (p *Process) Command(ctx context.Context, args []string, output io.Writer) 
 	case name == "idle": // waits until no backup is running
 		return p.withRunLock(ctx, func() error { return nil })
 	case name == "check" && len(arguments) == 0:
-		return p.runAfterCleanup(ctx, func() error { return p.checkNow(ctx) })
+		return p.checkNow(ctx)
 	case name == "list": // list [ID...]
 		return p.WithRepository(ctx, func() error {
 			all, err := p.listBackups(ctx, arguments...)

@@ -59,18 +59,27 @@ func (p *Process) prune(ctx context.Context, owners []string, options ...string)
 	}
 
 	// Delete nothing after a failed repository check, because an old backup may be the only intact one.
+	agents, err := p.readAgents(ctx)
+	if err != nil || agents.FailedCheck() != nil {
+		return 0, err
+	}
 	self, _, err := p.readSelf(ctx)
-	if err != nil || self.FailedCheck() != nil {
+	if err != nil {
 		return 0, err
 	}
 
-	err = p.whileLocked(ctx, pruneLockFile, Exclusive, func() error {
-		deleted, err = p.forget(ctx, self, owners)
-		if err == nil {
-			_, err = p.restic(ctx, append([]string{"prune", "--quiet"}, options...)...)
-		}
-		return err
+	err = p.whileLocked(ctx, checkLockFile, IfFree, func() error {
+		return p.whileLocked(ctx, pruneLockFile, Exclusive, func() error {
+			deleted, err = p.forget(ctx, self, owners)
+			if err == nil {
+				_, err = p.restic(ctx, append([]string{"prune", "--quiet"}, options...)...)
+			}
+			return err
+		})
 	})
+	if errors.Is(err, ErrInUse) { // a check is reading the packs, so the next run prunes
+		return 0, nil
+	}
 	if err != nil {
 		return 0, fmt.Errorf("old backups could not be deleted. If the repository is append-only, remove keep. %w", err)
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// This file implements a run: it finds the owners (stacks and Apps) that this agent is responsible for, backs up each of them, checks and prunes the
+// This file implements a run: it finds the owners (stacks and Apps) that this agent is responsible for, backs up each of them, prunes the
 // repository, and reports the outcome to ping_url.
 //
 // Each Incus node has its own agent. A "cluster" here is always a database cluster. Its backup is taken from a single member, so an agent leaves
@@ -158,7 +158,7 @@ func (p *Process) runBackups(ctx context.Context, only []string, next time.Time)
 	return p.Machine.Remove(needsCleanupFile) // recordStart has created this marker; after an error it stays, so that a cleanup follows
 }
 
-// backUpAndPrune backs up the workloads, and then checks and prunes the repository. ownerErr joins the failures of individual owners, and runErr
+// backUpAndPrune backs up the workloads, and then prunes the repository. ownerErr joins the failures of individual owners, and runErr
 // those of the steps that concern all owners.
 func (p *Process) backUpAndPrune(ctx context.Context, self backup.Agent, workloads map[string]workload) (ownerErr, runErr error) {
 	release, repositoryErr := p.acquireRepository(ctx)
@@ -186,11 +186,8 @@ func (p *Process) backUpAndPrune(ctx context.Context, self backup.Agent, workloa
 		succeeded, ownerErr = p.backUpAll(ctx, self, workloads, nil)
 	}
 
-	if !p.isManual && len(succeeded) > 0 {
-		runErr = p.checkIfDue(ctx, self)
-	}
-	_, err := p.prune(ctx, succeeded)
-	return ownerErr, errors.Join(runErr, err)
+	_, runErr = p.prune(ctx, succeeded)
+	return ownerErr, runErr
 }
 
 // reportRun sends the outcome of a run to ping_url. Failures are always sent, including an earlier failed repository check or unresolved data loss.
@@ -211,9 +208,6 @@ func (p *Process) allAgentsHealthy(ctx context.Context) bool {
 	self, project, err := p.readSelf(ctx)
 	agents, formatErr := backup.AgentsIn(project, p.restoreStore, p.Settings.Name)
 	for _, other := range agents { // an error above makes the result false at the end
-		if other.FailedCheck() != nil { // its last check of the repository
-			return false
-		}
 		for owner := range p.workloadsOf(other, project) {
 			if agents.Statuses()[owner].Error != "" {
 				return false
@@ -239,7 +233,7 @@ func (p *Process) backUpAll(ctx context.Context, self backup.Agent, workloads ma
 		if err = cmp.Or(err, abortErr); err == nil {
 			err = p.backUp(ctx, name, &status)
 			// If the cleanup fails, instances may still be frozen. End the run quickly, so that Serve can retry the cleanup: abortErr skips the
-			// remaining owners, and an empty succeeded skips the check and the pruning of the repository.
+			// remaining owners, and an empty succeeded skips the pruning of the repository.
 			if _, abortErr = p.cleanUp(context.WithoutCancel(ctx)); abortErr != nil {
 				succeeded, err = nil, errors.Join(err, abortErr)
 			}
@@ -277,7 +271,7 @@ func (p *Process) recordStart(ctx context.Context, self backup.Agent, w workload
 func (p *Process) recordEnd(ctx context.Context, self backup.Agent, owner string, s backup.Status, outcome error) error {
 	s.Running = false
 	s.Error = p.Masked(outcome)
-	if outcome == nil {
+	if outcome == nil && owner == backup.WholeRun { // the upload has set the time of an owner's backup
 		s.LastSuccess = s.Began
 	}
 	return self.SetStatus(context.WithoutCancel(ctx), owner, s)

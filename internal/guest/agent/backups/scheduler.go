@@ -3,6 +3,7 @@ package backups
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/robfig/cron/v3"
@@ -29,12 +30,13 @@ func (e offlineError) Unwrap() error { return e.error }
 type scheduler struct {
 	*Process
 	cronSchedule cron.Schedule
-	nextRun      time.Time     // when the next run starts; zero until resume has read the stored state
-	scheduledFor time.Time     // the scheduled time that the current run is for, which is earlier than nextRun when catching up
-	standby      standby       // the database clusters that the last run left to other agents
-	isCatchUp    bool          // the next run catches up on a missed run
-	nextProbe    time.Time     // when to probe the offline repository again; zero if it is not offline
-	probeDelay   time.Duration // the current delay between probes
+	nextRun      time.Time      // when the next run starts; zero until resume has read the stored state
+	scheduledFor time.Time      // the scheduled time that the current run is for, which is earlier than nextRun when catching up
+	standby      standby        // the database clusters that the last run left to other agents
+	isCatchUp    bool           // the next run catches up on a missed run
+	nextProbe    time.Time      // when to probe the offline repository again; zero if it is not offline
+	probeDelay   time.Duration  // the current delay between probes
+	checks       sync.WaitGroup // the check of the repository, which runs beside the following runs
 }
 
 // now returns the wall clock time. It strips the monotonic reading, because that clock stands still while the server is suspended.
@@ -78,6 +80,9 @@ func (s *scheduler) runDueStep(ctx context.Context) error {
 		return err
 	}
 	s.nextProbe, s.probeDelay = time.Time{}, 0
+
+	checker := *s.Process // a copy, because the next run changes the process
+	s.checks.Go(func() { checker.checkAfterRun(ctx) })
 
 	// Record that the schedule has been handled up to now, unless the agent is stopping. In that case, its next start repeats the run.
 	if ctx.Err() != nil {

@@ -16,7 +16,8 @@ import (
 const (
 	stateFolder      = "/var/lib/homelab-ops-backup"
 	readyFile        = stateFolder + "/ready"  // exists once firstStart has succeeded
-	runLockFile      = stateFolder + "/turn"   // locked by the process that is running a backup, a check or a cleanup
+	runLockFile      = stateFolder + "/turn"   // locked by the process that is running a backup or a cleanup
+	checkLockFile    = stateFolder + "/check"  // locked by the process that is checking or pruning the repository
 	pruneLockFile    = stateFolder + "/packs"  // restores take a shared lock, and pruning an exclusive one, because it moves the data that they read
 	needsCleanupFile = stateFolder + "/untidy" // exists from the start of a run until everything is cleaned up
 
@@ -50,6 +51,7 @@ func (p *Process) Serve(ctx context.Context) error {
 
 	go p.watchFreezes(ctx)
 	schedule := &scheduler{Process: p, cronSchedule: times}
+	defer schedule.checks.Wait()
 	for lastLogged := ""; p.Clock.Sleep(ctx, time.Second) == nil; { // once a second, until ctx ends
 		switch {
 		case schedule.isDue():
@@ -72,13 +74,21 @@ func (p *Process) Serve(ctx context.Context) error {
 	return p.withRunLock(context.WithoutCancel(ctx), func() error { return nil })
 }
 
-// RunScheduled performs one scheduled run right now.
+// RunScheduled performs one scheduled run right now, and the check of the repository if it is due. The agent stores the result of the check.
 func (p *Process) RunScheduled(ctx context.Context) error {
 	times, err := p.Settings.Times()
 	if err != nil {
 		return err
 	}
+	defer p.checkAfterRun(ctx)
 	return p.runBefore(ctx, times.Next(p.Clock.Now()))
+}
+
+// checkAfterRun runs the periodic check if it is due, and logs its failure.
+func (p *Process) checkAfterRun(ctx context.Context) {
+	if err := p.checkIfDue(ctx); err != nil {
+		p.Log.Print(err)
+	}
 }
 
 // runBefore performs a scheduled run that should finish before next, the time of the following run. A zero next means no such expectation.

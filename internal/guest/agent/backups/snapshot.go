@@ -3,6 +3,7 @@ package backups
 import (
 	"cmp"
 	"encoding/json"
+	"net/url"
 	"path"
 	"slices"
 	"strconv"
@@ -25,14 +26,17 @@ const (
 	filesTag     = "files="      // the expected number of files
 	unknownCount = "unknown"     // the value of filesTag if the number is not known
 	failedTag    = "homelab-ops-failed"
-	originTag    = "origin=" // a hash of the server and the project, because several of them may share a repository
-	logsTag      = "logs="   // how many bytes of the backup are a database's write-ahead logs
-	versionTag   = "@"       // the separator in tags of the form APP@VERSION
+	originTag    = "origin="    // a hash of the server and the project, because several of them may share a repository
+	logsTag      = "logs="      // how many bytes of the backup are a database's write-ahead logs
+	momentTag    = "moment="    // the moment of the data, in RFC 3339 format; restic's own time is that of the upload
+	lacksTag     = "lacks="     // one entry of backup.Snapshot.Lacks, escaped as in a URL
+	recoveredTag = "recovered=" // backup.Snapshot.RecoveredAt, in RFC 3339 format
+	versionTag   = "@"          // the separator in tags of the form APP@VERSION
 )
 
 // tagsOf returns the tags for a new backup. files is the value of filesTag.
 func (p *Process) tagsOf(m backup.Manifest, files string) []string {
-	tags := []string{ourTag, originTag + p.Settings.Origin(), filesTag + files}
+	tags := []string{ourTag, originTag + p.Settings.Origin(), filesTag + files, momentTag + m.Time.Format(time.RFC3339Nano)}
 	if p.isManual {
 		tags = append(tags, manualTag)
 	}
@@ -68,6 +72,11 @@ func parseSnapshots(text []byte) (all []backup.Snapshot, err error) {
 	var entries []resticSnapshot
 	if err := json.Unmarshal(text, &entries); err != nil {
 		return nil, err
+	}
+	for n, entry := range entries {
+		if moment := entry.tagTime(momentTag); !moment.IsZero() {
+			entries[n].Time = moment.In(entry.Time.Location()) // the retention policy needs the agent's time zone
+		}
 	}
 	slices.SortFunc(entries, func(a, b resticSnapshot) int {
 		return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(a.rank(), b.rank()), strings.Compare(a.ID, b.ID))
@@ -131,11 +140,17 @@ func (r resticSnapshot) tagValue(prefix string) string {
 	return ""
 }
 
+// tagTime returns the time in the tag that starts with prefix, or the zero time if there is no such tag.
+func (r resticSnapshot) tagTime(prefix string) time.Time {
+	at, _ := time.Parse(time.RFC3339Nano, r.tagValue(prefix))
+	return at
+}
+
 // toSnapshot converts the entry, and decides from its file counts whether the backup is complete.
 func (r resticSnapshot) toSnapshot(failed bool) backup.Snapshot {
 	s := backup.Snapshot{
 		ID: r.ID, Owner: r.owner(), Time: r.Time, Size: r.Summary.Size, Added: r.Summary.Added, Versions: map[string]string{},
-		Manual: slices.Contains(r.Tags, manualTag), Failed: failed,
+		Manual: slices.Contains(r.Tags, manualTag), Failed: failed, RecoveredAt: r.tagTime(recoveredTag),
 	}
 	// If the user has changed the host name or removed our tag, the backup gets no origin, and so the retention policy never deletes it.
 	if s.Owner == r.Hostname && slices.Contains(r.Tags, ourTag) {
@@ -154,6 +169,10 @@ func (r resticSnapshot) toSnapshot(failed bool) backup.Snapshot {
 	for _, tag := range r.Tags {
 		if name, version, isVersion := strings.Cut(tag, versionTag); isVersion {
 			s.Versions[name] = version
+		}
+		if escaped, isLack := strings.CutPrefix(tag, lacksTag); isLack {
+			place, _ := url.QueryUnescape(escaped)
+			s.Lacks = append(s.Lacks, place)
 		}
 	}
 	return s

@@ -140,7 +140,7 @@ func (p *Process) checkMember(ctx context.Context, member incus.Instance, spec *
 
 // cloneSource clones the data volume of the cluster's source. It is the counterpart of freezeAndClone for a cluster.
 func (j *backupJob) cloneSource(ctx context.Context) error {
-	cluster, began := j.workload, j.Clock.Now()
+	cluster := j.workload
 	self, project, err := j.readSelf(ctx) // read again, because an apply may have ended just before the locks were taken
 	if err != nil {
 		return err
@@ -158,8 +158,10 @@ func (j *backupJob) cloneSource(ctx context.Context) error {
 		return err
 	}
 
+	j.recordMounts(live)
+
 	// Record the volume as a seed: data that is not tied to a particular replica, so that it doesn't matter which member it came from.
-	j.manifest = backup.Describe(cluster.owner, live, began)
+	j.manifest = backup.Describe(cluster.owner, live, j.Clock.Now())
 	seed := &j.manifest.Volumes[0]
 	seed.Identity = backup.AsSeed(seed.Identity)
 	seed.Config[app.KeyPhase] = string(app.Active)

@@ -37,6 +37,17 @@ type backupJob struct {
 	manifest backup.Manifest
 	clones   map[string]volume.Partial // keyed by the name of the volume's folder in the backup
 	pause    time.Duration             // how long the instances were frozen
+	places   []backup.Place            // where the instances can write, besides the managed volumes
+	layouts  []backup.Layout           // of all instances, including those of upstreams
+}
+
+// recordMounts records where the instances have their data. live must include the excluded volumes.
+func (j *backupJob) recordMounts(live restore.Live) {
+	j.places = backup.PlacesOf(live.Instances, live.HasVolume)
+	j.layouts = nil
+	for _, raw := range live.Instances {
+		j.layouts = append(j.layouts, backup.LayoutOf(raw))
+	}
 }
 
 // backUp clones the volumes of an owner while holding the owner's locks, and uploads the clones after releasing the locks. It updates status with the
@@ -59,7 +70,7 @@ func (p *Process) backUp(ctx context.Context, owner string, status *backup.Statu
 	if err := job.self.Mount(ctx, folder, job.clones); err != nil {
 		return err
 	}
-	return p.upload(ctx, job.workload, job.manifest, status)
+	return job.upload(ctx, status)
 }
 
 // awaitSourceAndClone calls awaitLocksAndClone, and retries for up to SourceWait while a database cluster has no member that can be backed up. The
@@ -150,6 +161,8 @@ func (j *backupJob) freezeAndClone(ctx context.Context, w workload) error {
 	if err != nil {
 		return err
 	}
+
+	j.recordMounts(live)
 
 	// Leave out unmounted volumes on other nodes, and the volumes that the user has excluded.
 	isOnOtherNode := func(v volume.Stored) bool { return v.Node != "" && v.Node != j.self.Node() }

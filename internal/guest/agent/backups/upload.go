@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/url"
 	"path"
 	"regexp"
 	"slices"
@@ -37,20 +38,25 @@ type uploadJob struct {
 	workload
 	folder         string // the folder that restic backs up
 	manifest       backup.Manifest
-	status         backup.Status // the owner's new status, to be used if the upload succeeds
-	fileCount      int           // number of files in the volumes
-	hasNewInodes   bool          // cloning has given the files of a volume new inode numbers or ctimes
-	excludeOptions []string      // the --exclude options for `restic backup`
+	status         backup.Status     // the owner's new status, to be used if the upload succeeds
+	fileCount      int               // number of files in the volumes
+	hasNewInodes   bool              // cloning has given the files of a volume new inode numbers or ctimes
+	excludeOptions []string          // the --exclude options for `restic backup`
+	recoveredAt    time.Time         // when this server has restored the owner from a backup; zero if the agent has no record of that
+	databaseLinks  map[string]string // the targets of Usage.DatabaseLinks, keyed by the paths of the links in the backup
 }
 
 // upload backs up the mounted clones and the server folders of a workload. It updates status if it succeeds, and also if restic fails but has saved
 // an incomplete snapshot.
-func (p *Process) upload(ctx context.Context, w workload, m backup.Manifest, status *backup.Status) (err error) {
+func (j *backupJob) upload(ctx context.Context, status *backup.Status) (err error) {
+	p, w := j.Process, j.workload
 	p.tagFailedSnapshots(ctx, status)
 
-	u := &uploadJob{Process: p, workload: w, folder: path.Join(backup.SourceFolder, w.owner), manifest: m, status: *status}
+	u := &uploadJob{Process: p, workload: w, folder: path.Join(backup.SourceFolder, w.owner), manifest: j.manifest, status: *status}
 	u.manifest.Exclude, u.manifest.ExcludeCaches = w.Exclude, w.ExcludeCaches
-	u.status.SavedItems = []string{}
+	u.recoveredAt = backup.Agents{j.self}.RecoveredAt(w.owner)
+	u.status.LastSuccess = j.manifest.Time
+	u.status.Lacks = backup.NamesOf(backup.Undecided(w.Scope, j.places))
 	u.status.Folders = map[string]backup.Mounts{}
 
 	if err := u.addVolumes(ctx); err != nil {
@@ -61,6 +67,8 @@ func (p *Process) upload(ctx context.Context, w workload, m backup.Manifest, sta
 			return fmt.Errorf("could not back up folder %s: %w", source, err)
 		}
 	}
+	u.status.SavedItems = u.manifest.Items()
+	u.status.Tablespaces = linksOutside(u.manifest, j.layouts, u.databaseLinks)
 
 	savedID, err := u.runRestic(ctx)
 	switch {
@@ -114,7 +122,7 @@ func (u *uploadJob) addVolumes(ctx context.Context) error {
 		u.manifest.Volumes[n].Bytes = usage.Bytes
 		// If even the oldest ctime is from this backup, the clone is a real copy (in a dir pool), or Incus has changed the owner IDs of its files.
 		u.hasNewInodes = u.hasNewInodes || (usage.Files > 0 && usage.OldestCtime.After(u.status.Began))
-		u.status.SavedItems = append(u.status.SavedItems, backup.VolumeKey(v.Identity))
+		u.addDatabaseLinks(v.Folder, usage.DatabaseLinks)
 		if u.ownsVolume(v.Identity) { // the owner's exclusions don't apply to the volumes of the Apps that it depends on
 			u.exclude(mountPath, u.ExcludedIn(v.Config[app.KeyVolume]))
 		}
@@ -180,7 +188,6 @@ func (u *uploadJob) addFolder(ctx context.Context, source string, previous backu
 		folder.Volumes = u.sharedVolumeKeys()
 	}
 	u.manifest.Folders = append(u.manifest.Folders, folder)
-	u.status.SavedItems = append(u.status.SavedItems, source)
 	u.status.Folders[source] = current
 	return nil
 }
@@ -260,7 +267,8 @@ func (u *uploadJob) runRestic(ctx context.Context) (savedID string, err error) {
 	if u.fileCountIsExact() {
 		files = fmt.Sprint(u.fileCount + 1) // plus one for the manifest
 	}
-	for _, tag := range append(u.tagsOf(u.manifest, files), u.baselineTags(ctx)...) {
+	earlier, err := u.listBackups(ctx)
+	for _, tag := range slices.Concat(u.tagsOf(u.manifest, files), u.baselineTags(earlier, err), u.recoveryTags(earlier), u.lackTags()) {
 		arguments = append(arguments, "--tag", tag)
 	}
 	// Record the size of a database's write-ahead logs, so that the detection of data loss can leave them out.
@@ -274,4 +282,27 @@ func (u *uploadJob) runRestic(ctx context.Context) (savedID string, err error) {
 		savedID = string(found[1])
 	}
 	return savedID, err
+}
+
+// lackTags returns a tag for everything that the backup lacks although the user hasn't excluded it.
+func (u *uploadJob) lackTags() (tags []string) {
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(u.status.Lacks, u.status.Tablespaces)))) {
+		tags = append(tags, lacksTag+url.QueryEscape(name))
+	}
+	return tags
+}
+
+// recoveryTags returns the recoveredTag, if this server has ever restored the owner. Each backup inherits the tag from the earlier ones, because the
+// agent's own record ends when the homelabops_backup is destroyed.
+func (u *uploadJob) recoveryTags(earlier []backup.Snapshot) []string {
+	at := u.recoveredAt
+	for _, s := range earlier {
+		if s.Owner == u.owner && s.Origin == u.Settings.Origin() && s.RecoveredAt.After(at) {
+			at = s.RecoveredAt
+		}
+	}
+	if at.IsZero() {
+		return nil
+	}
+	return []string{recoveredTag + at.Format(time.RFC3339Nano)}
 }

@@ -123,6 +123,7 @@ func Inspect(ctx context.Context, server *incus.Client, checker redundancy.Check
 			overview.Problems = append(overview.Problems, name+": "+strings.TrimSuffix(w.Text, "."))
 		}
 	}
+	overview.Problems = append(overview.Problems, p.incompleteBackups()...)
 	overview.Problems = append(overview.Problems, p.hiddenServices()...)
 	return overview, ctx.Err()
 }

@@ -21,7 +21,7 @@ import (
 )
 
 // This file performs one poll: it reads the project from Incus, and calls each check to collect the problems that exist right now. It also contains
-// the checks for nodes, storage pools and backups.
+// the checks for nodes and storage pools.
 
 // A grace period is how long a problem must last before it is reported.
 const (
@@ -245,48 +245,6 @@ func (m *Monitor) readPoolUsage(ctx context.Context, p project, result pollResul
 				continue
 			}
 			all = append(all, usage)
-		}
-	}
-	return all
-}
-
-// checkBackups raises an alert for each owner whose backup has a warning, such as a failed run. The alert is sent to external services, so it leaves
-// out the cause, which may contain file names. Agents are the instances that make the backups.
-func (m *Monitor) checkBackups(p project, result pollResult) {
-	for owner, names := range p.backupNamesByOwner() {
-		for _, name := range names {
-			agents, _ := backup.AgentsIn(p.Project, nil, name) // an agent of a later release counts as missing
-			agentScope := ownerScope("backup." + name)
-			scopes := []string{agentScope, scopeNodes}
-			const anyNode = ""
-			if _, err := agents.On(anyNode); err != nil && len(agents) > 0 { // no agent is running, which has its own alert
-				result.unknownScopes[agentScope] = true
-				continue
-			}
-
-			warnings := agents.Warnings(owner, m.Clock.Now())
-			if len(warnings) == 0 || p.mayBeOnOfflineNode(owner) {
-				continue
-			}
-			text := fmt.Sprintf("backup %s of %s %s. Last good backup: %s. `terraform plan` tells more",
-				name, owner, warnings[0].Brief, backup.When(agents.Statuses()[owner].LastSuccess))
-			result.alerts[fmt.Sprintf("backup %s of %s", name, owner)] = Alert{Kind: kindBackup, Text: text, Scopes: scopes, grace: backupGrace}
-		}
-	}
-}
-
-// mayBeOnOfflineNode reports whether an owner may have data on a node that doesn't respond. Incus returns no configuration for the instances on such
-// a node, so they are matched by name.
-func (p project) mayBeOnOfflineNode(owner string) bool {
-	return slices.ContainsFunc(p.Instances, func(raw incus.Instance) bool { return raw.Unreachable() && strings.HasPrefix(raw.Name+"-", owner+"-") })
-}
-
-// backupNamesByOwner maps each owner to the names of the homelabops_backup resources that back it up.
-func (p project) backupNamesByOwner() map[string][]string {
-	all := map[string][]string{}
-	for _, raw := range p.Instances {
-		if names := app.BackupOf(raw.Config).Destinations(); len(names) > 0 && raw.Config[app.KeyPhase] == string(app.Active) {
-			all[ownerOf(raw.Config)] = names
 		}
 	}
 	return all

@@ -96,8 +96,8 @@ func TestFailedCheckIsReportedUntilOnePasses(t *testing.T) {
 			s.Must(o.Night())
 		}
 		o.Repository.Damage("photo")
-		o.Keep(Values{"last": 1})
 		s.Must(o.Night())
+		o.Keep(Values{"last": 1})
 		s.Must(o.BackUpNow())
 		Mentions(t, o.Refresh(), "Backup check failed", "repository contains errors", "#repair-the-repository")
 		o.HasBackups(6)
@@ -106,17 +106,37 @@ func TestFailedCheckIsReportedUntilOnePasses(t *testing.T) {
 		if said := Texts(o.Refresh()); said != "" {
 			t.Errorf("the plan still warns:\n%s", said)
 		}
+		s.Must(o.Night()) // the first run after a passed check
 		var parts, pings []string
 		for _, call := range o.Repository.Calls("check") {
-			parts = append(parts, strings.TrimPrefix(call, "check --quiet --read-data-subset "))
+			parts = append(parts, strings.TrimSuffix(strings.TrimPrefix(call, "check --quiet --read-data-subset "), " --limit-upload 2048"))
 		}
 		for _, ping := range o.Agents.Pings() {
 			pings = append(pings, strings.Fields(ping)[0])
 		}
-		const want = "[1/2 --limit-upload 2048 2/2 --limit-upload 2048 1/2 --limit-upload 2048 1/2 --limit-upload 2048] [GET GET GET GET POST POST GET]"
+		const want = "[1/2 --no-lock 2/2 --no-lock 1/2 --no-lock 1/2 1/2 --no-lock] [GET GET GET GET GET POST POST POST GET]"
 		if got := fmt.Sprint(parts, pings); got != want {
 			t.Errorf("the checks and the pings are %s, want %s", got, want)
 		}
+	})
+}
+
+func TestARepositoryIsCheckedEachWeekByDefault(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWatchedShop(t)
+		w.Must(w.Backup.Night())
+		w.Backup.Repository.Damage("photo")
+		for range 6 {
+			w.Must(w.Backup.Night())
+		}
+		w.Hears()
+		w.Must(w.Backup.Night())
+		w.Hears("the repository of backup offsite has failed its check")
+
+		w.Backup.Repository.Damage("")
+		w.Must(w.Backup.Night())
+		w.Hears("RESOLVED")
 	})
 }
 

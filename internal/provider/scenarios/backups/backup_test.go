@@ -62,7 +62,10 @@ func TestPlanSaysWhatABackupLacks(t *testing.T) {
 	Says(t, s.Validate(config("drill_every", "monthly")), "Invalid backup", "is not an interval")
 	Says(t, s.Validate(config("from", "blog")), "Invalid backup", "the argument restore")
 	s.Write("compose.yaml", strings.Replace(ShopFile, "[db:/data]", "[db:/data, /srv/photos:/photos:ro, /srv/dumps:/dumps]", 1))
-	Mentions(t, s.Plan(config("to", "offsite")).Diagnostics, "Not in the backup", "folder /srv/dumps of the host, folder /srv/photos of the host")
+	refusal := s.Plan(config("to", "offsite")).Diagnostics
+	Says(t, refusal, "Change refused", `folders = ["/srv/dumps"]`, `exclude = ["/srv/dumps"]`)
+	Omits(t, refusal, `["/srv/photos"]`)
+	s.Write("compose.yaml", ShopFile)
 
 	slow := NewShop(t, incustest.WithPool(incustest.DefaultPool, "dir"))
 	Says(t, slow.Plan(config("to", "offsite")).Diagnostics, "Change refused", "To accept that, set backup.max_pause")

@@ -1,10 +1,13 @@
 package backups_test
 
 import (
+	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/backuptest"
@@ -85,8 +88,12 @@ func TestRecoveryAfterATrialAsksForAnID(t *testing.T) {
 		lost := onNewServer()
 		trial := onNewServer()
 		next := onNewServer()
-		wanted := lost.backsUp(lost.start(repository), "real")
-		tried := trial.backsUp(trial.start(repository, "restore", "latest"), "trial")
+		home := lost.start(repository)
+		lost.backsUp(home, "before the trial")
+		trying := trial.start(repository, "restore", "latest")
+		wanted := lost.backsUp(home, "real")
+		trial.Pass(24 * time.Hour)
+		tried := trial.backsUp(trying, "trial")
 
 		next.RunningOffsite(repository)
 		latest := BackedUp(next.config, "restore", "latest")
@@ -100,20 +107,57 @@ func TestRecoveryAfterATrialAsksForAnID(t *testing.T) {
 	})
 }
 
-func TestSuccessorRestoresItsOwnBackupAfterAMonth(t *testing.T) {
+func TestRecoveryAfterASecondLoss(t *testing.T) {
+	t.Parallel()
+	forEachHolder(t, func(t *testing.T, onNewServer func() *holder) {
+		repository := backuptest.NewRepository()
+		first := onNewServer()
+		second := onNewServer()
+		third := onNewServer()
+		former := first.backsUp(first.start(repository), "first")
+		second.Pass(24 * time.Hour)
+		o := second.start(repository, "restore", "latest")
+		second.backsUp(o, "second")
+
+		third.RunningOffsite(repository)
+		Warns(t, third.Apply(BackedUp(third.config, "restore", "latest")), "was itself restored", former.ID)
+		third.holds("second")
+	})
+}
+
+func TestAnOlderBackupIsRestoredAfterAFailedRecovery(t *testing.T) {
 	t.Parallel()
 	forEachHolder(t, func(t *testing.T, onNewServer func() *holder) {
 		repository := backuptest.NewRepository()
 		lost := onNewServer()
 		next := onNewServer()
-		lost.backsUp(lost.start(repository), "former")
-		o := next.start(repository, "restore", "latest")
-		next.Pass(30 * 24 * time.Hour)
-		next.backsUp(o, "present")
-		next.MustNot("destroy", next.Destroy())
-		next.Incus.RemoveVolume(incustest.DefaultPool, next.volume)
-		next.MustApply(BackedUp(next.config, "restore", "latest"))
-		next.holds("present")
+		o := lost.start(repository)
+		good := lost.backsUp(o, "good")
+		lost.backsUp(o, "corrupt")
+
+		next.RunningOffsite(repository)
+		next.Incus.OnStart = func(incus.Instance) error {
+			if data, _ := next.Incus.VolumeContent(incustest.DefaultPool, next.volume); data == "corrupt" {
+				return errors.New("the data is corrupt")
+			}
+			return nil
+		}
+		failed := next.Apply(BackedUp(next.config, "restore", "latest"))
+		Mentions(t, failed, "the data is corrupt", "is kept, and the next apply starts on it again", "homelabops history")
+		Omits(t, failed, "Everything that was created")
+
+		next.Incus.OnStart = nil
+		older := BackedUp(next.config, "restore", good.ID)
+		Warns(t, next.Plan(older).Diagnostics, "are kept under other names")
+		Warns(t, next.Apply(older), "Volumes kept", "whose recovery has failed")
+		next.holds("good")
+		hasFailedData := func(v incus.StorageVolume) bool {
+			data, _ := next.Incus.VolumeContent(incustest.DefaultPool, v.Name)
+			return data == "corrupt"
+		}
+		if !slices.ContainsFunc(next.Incus.Volumes(), hasFailedData) {
+			t.Error("the data of the failed recovery is gone")
+		}
 	})
 }
 

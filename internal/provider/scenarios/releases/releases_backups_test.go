@@ -1,7 +1,6 @@
 package releases_test
 
 import (
-	"strings"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -94,8 +93,8 @@ func TestTheRestorePointOfAClusterOpens(t *testing.T) {
 		keys.MustStayAsItIs("keys")
 		upgradeAgent(resources["offsite"])
 		keys.MustStayAsItIs("keys")
-		if details := At(keys.State, "restore_point_details"); !strings.Contains(details, "return") {
-			t.Errorf("the restore point of the return is missing in %s", details)
-		}
+		const point = "keys-g0-v3.5.16"
+		Mentions(t, keys.Plan(With(keys.Arguments(), "restore_point", "other")).Diagnostics, point)
+		keys.MustNot("plan the return", keys.Plan(With(keys.Arguments(), "restore_point", point)).Diagnostics)
 	})
 }

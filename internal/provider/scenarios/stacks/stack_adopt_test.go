@@ -118,7 +118,7 @@ func TestReturnToBeforeAnAdoptionLeavesItsVolume(t *testing.T) {
 	d := RunningDiary(t, "/srv/x:/data")
 	repository := backuptest.NewRepository()
 	o := d.RunningOffsite(repository)
-	d.Config = BackedUp(d.Config)
+	d.Config = BackedUp(d.Config, "exclude", []any{"/srv/x"})
 	d.MustApply(d.Set("TAG", "1.1.0"))
 	d.Must(o.BackUpNow())
 	point := d.Incus.SnapshotsOn("", "default", "shop-db")[0]
