@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -38,6 +37,10 @@ func (r *resource) validate(ctx context.Context) {
 	loaded, err := r.load(secrets.In(ctx))
 	if err != nil {
 		for line := range strings.Lines(secrets.Message(err.Error())) {
+			// A variable may decide where the data is, so it would be too late to set it in the resource.
+			if cause, _, isUnset := strings.Cut(line, compose.UnsetAdvice); isUnset {
+				line = cause + "Run this command again with --env-file and a file that sets it."
+			}
 			r.refusef("%s", strings.TrimSpace(line))
 		}
 		r.reportUnreadable()
@@ -109,11 +112,7 @@ func (r *resource) load(ctx context.Context) (*compose.Project, error) {
 
 // withSharedEnvFiles returns the services' env files that are outside the project's folder, followed by the project's own env files.
 func (r *resource) withSharedEnvFiles() []string {
-	own := r.input.EnvFiles
-	if file := filepath.Join(r.project.folder(), ".env"); len(own) == 0 && isFile(file) {
-		own = []string{file}
-	}
-
+	own := r.project.ownEnvFiles()
 	shared := slices.DeleteFunc(slices.Clone(r.project.EnvFiles), func(file string) bool {
 		return !isFile(file) || slices.Contains(own, file) || within(realPath(file), r.project.folder())
 	})

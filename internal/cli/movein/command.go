@@ -3,7 +3,8 @@
 //
 // It inspects the Compose files (find.go, project.go), Docker's containers (docker.go) and the mounts (mount.go, disk.go, role.go).
 // decision.go then decides how to migrate each mount.
-// resource.go and data.go turn the decisions into arguments, check.go validates those as a plan would, and print.go writes them.
+// resource.go and data.go turn the decisions into arguments, check.go validates those as a plan would, backup.go adds the backup, and
+// print.go writes them.
 package movein
 
 import (
@@ -17,22 +18,25 @@ import (
 
 // Command returns the init command.
 func Command() *cobra.Command {
-	return &cobra.Command{
+	var envFiles []string
+	cmd := &cobra.Command{
 		Use:   "init [FOLDER]",
 		Short: "Print a configuration that moves Compose projects in, with their data",
 		Long: `Print a stack for each Compose project in and below FOLDER, which defaults to the current folder.
-Comments say what becomes of the data, and what you have to check.
+Each stack gets a nightly backup. Comments say what becomes of the data, and what you have to check.
 
 Run it on Docker's server, in the folder that will have main.tf. If the command docker works,
 it is asked where the volumes are. Nothing is changed, and neither Incus nor root is needed.`,
-		Example:           "  homelabops init /srv > main.tf",
+		Example:           "  homelabops init /srv > main.tf\n  homelabops init --env-file /srv/shared.env /srv > main.tf",
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs),
-		RunE:              run,
+		RunE:              func(cmd *cobra.Command, arguments []string) error { return run(cmd, arguments, envFiles) },
 	}
+	cmd.Flags().StringArrayVar(&envFiles, "env-file", nil, "read variables for all projects from `FILE`, before their own .env (can be repeated)")
+	return cmd
 }
 
-func run(cmd *cobra.Command, arguments []string) error {
+func run(cmd *cobra.Command, arguments, envFiles []string) error {
 	folder := "."
 	if len(arguments) > 0 {
 		folder = arguments[0]
@@ -42,11 +46,17 @@ func run(cmd *cobra.Command, arguments []string) error {
 		return fmt.Errorf("could not find the current folder: %w", err)
 	}
 
+	for n, file := range envFiles {
+		if envFiles[n] = absolute(root, file); !isFile(envFiles[n]) {
+			return fmt.Errorf("--env-file is %q, but there is no such file", file)
+		}
+	}
+
 	var c configuration
 	done := make(chan error, 1)
 	go func() {
 		var err error
-		c, err = buildConfiguration(cmd.Context(), folder, thisMachine(cmd.Context(), root))
+		c, err = buildConfiguration(cmd.Context(), folder, thisMachine(cmd.Context(), root, envFiles))
 		done <- err
 	}()
 	select {
@@ -92,11 +102,12 @@ func buildConfiguration(ctx context.Context, folder string, m machine) (configur
 	for _, p := range found.projects {
 		r := newResource(p, mounts, m)
 		r.validate(ctx)
+		r.addBackup()
 		c.resources = append(c.resources, r)
 	}
 
 	checkPorts(c.resources)
 	c.shareSecretLabels()
-	c.reportBlockingReaders(mounts)
+	c.reportOutdatedReaders(mounts)
 	return c, ctx.Err()
 }

@@ -13,9 +13,6 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
-	"pgregory.net/rapid"
-
-	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/sample"
 )
 
 type files = map[string]string
@@ -38,6 +35,7 @@ func writeHome(t *testing.T, all files) string {
 func prints(t *testing.T, home, root string, containers []container, texts ...string) {
 	t.Helper()
 	m := machine{configFolder: root, user: user.User{HomeDir: home + "/me"}, networkInterface: "enp3s0", containers: containers}
+	m.envFiles, _ = filepath.Glob(filepath.Join(home, "option.env")) // as if it were given with --env-file
 	c, err := buildConfiguration(t.Context(), home, m)
 	if err != nil {
 		t.Fatal(err)
@@ -122,6 +120,16 @@ var homes = map[string]struct {
 			"Not taken along: ./d:/d", "Stacks: 2.",
 		},
 	},
+	"the option --env-file": {
+		files{
+			"option.env": "DATA=/tank\nNAME=shared", "a/compose.yaml": service(`volumes: ["${DATA:?}/${NAME}:/config"]`),
+			"b/compose.yaml": service(`volumes: ["${DATA:?}/${NAME}:/config"]`), "b/.env": "NAME=own", "c/compose.yaml": service(`volumes: ["${OTHER}:/config"]`),
+		},
+		[]string{
+			`env_files = ["/HOME/option.env"] adopt_folders = ["/tank/shared"]`, `"/HOME/option.env", "/HOME/b/.env"`, `adopt_folders = ["/tank/own"]`,
+			"again with --env-file", "Stacks: 2.",
+		},
+	},
 	"services": {
 		files{
 			"door/compose.yaml": `services: {traefik: {image: "traefik:3", volumes: [/run/docker.sock:/sock]}, updater: {image: containrrr/watchtower}}`,
@@ -147,7 +155,7 @@ var homes = map[string]struct {
 			"ai/compose.yaml": service("deploy: {resources: {reservations: {devices: [{driver: nvidia, capabilities: [gpu]}]}}}"),
 		},
 		[]string{
-			`resource "homelabops_docker_socket" "home"`, "docker_socket = homelabops_docker_socket.home.id }", "Service traefik has DOCKER_HOST",
+			`resource "homelabops_docker_socket" "home"`, "docker_socket = homelabops_docker_socket.home.id backup", "Service traefik has DOCKER_HOST",
 			"REFUSED: service aio creates containers", "REFUSED: service ci creates containers", "Service web has a secret in the label",
 			"share_secret_labels = true", "!hunter2",
 			`gpu = { mode = "0666", type = "gpu" }`, `"nvidia.runtime" = "true"`, "Projects: 5. Stacks: 3. Marked REFUSED: 2.",
@@ -158,7 +166,21 @@ var homes = map[string]struct {
 			"backup/compose.yaml": service("volumes: [/HOME/appdata:/source:ro]"), "appdata/a/a.db": "", "appdata/b/a.db": "",
 			"a/compose.yaml": service("volumes: [/HOME/appdata/a:/config]"), "b/compose.yaml": service("volumes: [/HOME/appdata/b:/config]"),
 		},
-		[]string{"THE DATA OF THESE STACKS: a, b.", "service web of stack backup mounts /HOME/appdata read-only", "!adopt_folders ="},
+		[]string{
+			"service web of stack backup reads /HOME/appdata, and WILL SEE OUTDATED FILES", "into volumes: a, b.",
+			`adopt_folders = ["/HOME/appdata/a"]`, `adopt_folders = ["/HOME/appdata/b"]`, "! folders =",
+		},
+	},
+	"a decision for each folder": {
+		files{
+			"a/compose.yaml": service(`volumes: [/tank/films:/movies, /tank/films/new:/watch, "/tank/music:/music:ro", /tank/tls/acme.json:/acme.json]`),
+			"b/compose.yaml": service("volumes: [/tank/films:/movies, /tank/Consume:/consume, /etc/localtime:/etc/localtime, nas:/nas]") +
+				`volumes: {nas: {driver_opts: {type: nfs, o: addr=nas, device: ":/photos"}}}`,
+		},
+		[]string{
+			`resource "homelabops_backup" "home"`, "to = homelabops_backup.home.id", `folders = ["/tank/films", "/tank/tls"]`,
+			`exclude = ["/tank/Consume"] folders = ["/tank/films", "nas:/photos"]`, "Stacks: 2.",
+		},
 	},
 	"files that are no project": {
 		files{
@@ -208,26 +230,13 @@ func TestDockerTellsWhatTheFilesDoNot(t *testing.T) {
 		"has /tank/gone at /gone", "Docker also has backup", "Projects: 2. Stacks: 1.")
 }
 
-func TestEachTextStaysText(t *testing.T) {
-	sample.Check(t, 2000, 100_000, func(t *rapid.T, _ func(string)) {
-		text := rapid.StringOf(rapid.SampledFrom([]rune("$$%%{{}~\"\\\n\x1baä"))).Draw(t, "text")
-		parsed, diags := hclsyntax.ParseExpression([]byte(quote(text)), "", hcl.InitialPos)
-		if diags.HasErrors() {
-			t.Fatal(quote(text), diags)
-		}
-		if value, diags := parsed.Value(nil); diags.HasErrors() || value.AsString() != text {
-			t.Fatal(quote(text), value, diags)
-		}
-	})
-}
-
 func TestTheCommandPrintsAllOrOneLine(t *testing.T) {
 	t.Setenv("PATH", t.TempDir()) // without Docker
 	const examples = "../../../examples/stacks"
-	run := func(ctx context.Context, folder string, out io.Writer) error {
+	run := func(ctx context.Context, folder string, out io.Writer, options ...string) error {
 		cmd := Command()
 		cmd.SilenceUsage = true
-		cmd.SetArgs([]string{folder})
+		cmd.SetArgs(append(options, folder))
 		cmd.SetOut(out)
 		cmd.SetErr(io.Discard)
 		return cmd.ExecuteContext(ctx)
@@ -239,11 +248,12 @@ func TestTheCommandPrintsAllOrOneLine(t *testing.T) {
 
 	var out strings.Builder
 	for want, err := range map[string]error{
-		"no such file":       run(t.Context(), "no\nne", &out),
-		"not a directory":    run(t.Context(), "command.go", &out),
-		"no Compose project": run(t.Context(), t.TempDir(), &out),
-		"canceled":           run(interrupted, examples, &out),
-		"closed pipe":        run(t.Context(), examples, closed),
+		"no such file":          run(t.Context(), "no\nne", &out),
+		"not a directory":       run(t.Context(), "command.go", &out),
+		"no Compose project":    run(t.Context(), t.TempDir(), &out),
+		`--env-file is "a.env"`: run(t.Context(), examples, &out, "--env-file", "a.env"),
+		"canceled":              run(interrupted, examples, &out),
+		"closed pipe":           run(t.Context(), examples, closed),
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "\n") || out.Len() > 0 {
 			t.Errorf("got %v, want %s. It has printed %q", err, want, &out)

@@ -1,11 +1,8 @@
 package movein
 
 import (
-	"fmt"
-	"slices"
 	"strings"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
@@ -95,8 +92,9 @@ func (r *resource) adopt(mnt mountInfo, folder string) {
 	if mnt.Source != mnt.serverPath { // the Compose file doesn't name the source by its resolved, absolute path
 		r.mountFromServer(mnt)
 	}
-	if !slices.Contains(r.input.AdoptFolders, folder) {
-		r.input.AdoptFolders = append(r.input.AdoptFolders, folder)
+	r.input.AdoptFolders = compose.Outermost(append(r.input.AdoptFolders, folder))
+	if mnt.isDatabase && mnt.content == emptyFolder {
+		r.todof("%s is empty now, so it starts empty. If it is on a disk that isn't mounted, mount that before the apply.", mnt.serverPath)
 	}
 	if mnt.serverPath == folder && mnt.content == missingFolder {
 		r.todof("%s doesn't exist on this machine. Check that the server has it.", folder)
@@ -116,7 +114,8 @@ func (r *resource) leaveOnServer(mnt mountInfo, why string) {
 	case !mnt.isBind():
 		r.todof("volume %s stays in Docker's folder, because %s. Move it to another folder before you prune volumes or remove Docker.", mnt.volumeKey(), why)
 	case mnt.serverPath == "/":
-		r.todof("Service %s mounts /, where imported and adopted folders get no new data. If it backs them up, give their stacks a backup.", mnt.service)
+		r.todof("Service %s mounts /, where imported and adopted folders get no new data. "+
+			"If it backs them up, the backup above takes its place.", mnt.service)
 	case mnt.ReadOnly && mnt.role == systemFiles: // needs no comment
 	default:
 		r.notef("%s stays on the server, outside restore points: %s.", mnt.volumeKey(), why)
@@ -157,21 +156,13 @@ func (mnt mountInfo) bindMountEntry() any {
 // escapeDollars escapes text so that Compose doesn't interpolate variables in it.
 func escapeDollars(text string) string { return strings.ReplaceAll(text, "$", "$$") }
 
-// reportBlockingReaders adds a TODO, ahead of all others, if read-only mounts force other stacks' data to stay on the server, where rollbacks don't
-// restore it. The typical cause is a backup program that mounts a parent folder.
-func (c *configuration) reportBlockingReaders(allMounts []mountInfo) {
-	readers, stacks := blockingReaders(allMounts)
-	if len(readers) == 0 {
-		return
+// reportOutdatedReaders adds a TODO for each program that reads a parent of folders that become volumes.
+func (c *configuration) reportOutdatedReaders(allMounts []mountInfo) {
+	for _, reader := range allMounts {
+		if stacks := movedOutOf(reader, allMounts); len(stacks) > 0 {
+			c.todof("%s reads %s, and WILL SEE OUTDATED FILES there, because the data of these stacks moves into volumes: %s.\n"+
+				"If it is a backup program, the backup below takes its place. If it needs the current files of a stack, move that stack's folder "+
+				"from adopt_folders to backup.folders.", reader.mountedBy(), reader.serverPath, strings.Join(stacks, ", "))
+		}
 	}
-
-	var mounts []string
-	for _, mnt := range readers {
-		mounts = addOnce(mounts, mnt.mountedBy()+" mounts "+mnt.serverPath)
-	}
-	c.todos = slices.Insert(c.todos, 0, fmt.Sprintf("TODO: NO ROLLBACK RESTORES THE DATA OF THESE STACKS: %s.\n"+
-		"Their folders stay on the server, because %s read-only, and would see no new data.\n"+
-		"If that is for a backup, remove the mount, and run this command again: it then adopts the folders. Give those stacks a backup before you apply:\n"+
-		"  backup = { to = homelabops_backup.offsite.id } # %sguides/backup.md has that resource",
-		strings.Join(stacks, ", "), strings.Join(mounts, ", and "), app.ManualURL))
 }

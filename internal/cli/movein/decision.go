@@ -1,13 +1,15 @@
 package movein
 
 import (
+	"path"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
 // This file decides how each mount is migrated. Where possible, an application's data moves into an Incus volume, so that rollbacks restore it. A
-// folder stays on the server if other stacks or people use it too, because they would not see the data written to the volume.
+// folder stays on the server if other stacks or people use it too, because they would not see the data written to the volume. The exception is
+// a program that merely looks at all applications (see isOverview), for which no application should lose its rollbacks.
 //
 // A mount's role is a guess at its purpose (applicationData, userFiles or systemFiles), and its content says what exists at its path now. isCopyable
 // means that the source is a relative path, and small enough for the provider to read and copy in every apply.
@@ -38,6 +40,9 @@ func decide(mnt mountInfo, all []mountInfo) decision {
 		return decision{action: pathUnknown}
 	}
 
+	if !isOverview(mnt, all) {
+		all = withoutOverviews(all)
+	}
 	top := outermost(mnt, all)
 	group := slices.DeleteFunc(slices.Clone(all), func(other mountInfo) bool { return !contains(top, other) })
 	isWritten := slices.ContainsFunc(group, func(other mountInfo) bool { return !other.ReadOnly && overlap(mnt, other) })
@@ -58,34 +63,58 @@ func decide(mnt mountInfo, all []mountInfo) decision {
 		return decideRelative(mnt)
 	}
 	if top.content == emptyFolder {
-		return decision{action: staysOnServer, why: "it is empty"}
+		return decideEmpty(top, all)
 	}
 	return decision{action: adopted, folder: top.serverPath}
 }
 
-// blockingReaders returns the read-only mounts of parent folders that keep the folders below them from becoming volumes, and the stacks that those
-// folders belong to. It finds them by deciding again without the read-only mounts.
-func blockingReaders(all []mountInfo) (readers []mountInfo, stacks []string) {
-	readsFromAbove := func(reader, mnt mountInfo) bool {
-		return reader.ReadOnly && reader.serverPath != mnt.serverPath && contains(reader, mnt)
+// decideEmpty decides for an empty folder that could otherwise be adopted. The provider takes an empty entry of adopt_folders for a disk that isn't
+// mounted. A database must not stay in a folder, so its parent is listed instead, unless that is a whole disk or would adopt something that must stay.
+func decideEmpty(top mountInfo, all []mountInfo) decision {
+	parent := path.Dir(top.serverPath)
+	mustStay := func(other mountInfo) bool {
+		isAffected := other.stack == top.stack && !other.ReadOnly && within(other.serverPath, parent) && !contains(top, other)
+		return isAffected && (outermost(other, all).content == emptyFolder || decide(other, all).action != adopted)
 	}
-	readsAny := func(reader mountInfo) bool {
-		return slices.ContainsFunc(all, func(mnt mountInfo) bool { return readsFromAbove(reader, mnt) })
+	if !top.isDatabase || parent == "/" || wholeDisk.MatchString(parent) || slices.ContainsFunc(all, mustStay) {
+		return decision{action: staysOnServer, why: "it is empty"}
 	}
-	rest := slices.DeleteFunc(slices.Clone(all), readsAny)
+	return decision{action: adopted, folder: parent}
+}
 
-	var freed []mountInfo // the mounts that stay on the server only because of a reader
-	for _, mnt := range rest {
-		actionWithoutReaders := decide(mnt, rest).action
-		wouldMove := actionWithoutReaders == adopted || actionWithoutReaders == imported
-		if mnt.service != "" && wouldMove && decide(mnt, all).action == staysOnServer { // service is empty for a container that is not migrated
-			freed = append(freed, mnt)
+// isOverview reports whether a mount only reads a parent folder of other stacks' data or of a database, as a backup program or a dashboard does. A
+// folder that some service can write to as a whole is really shared, and so no overview.
+func isOverview(reader mountInfo, all []mountInfo) (is bool) {
+	if !reader.ReadOnly {
+		return false
+	}
+	for _, other := range all {
+		switch {
+		case other.ReadOnly:
+		case contains(other, reader):
+			return false
+		case contains(reader, other) && (other.stack != reader.stack || other.isDatabase):
+			is = true
+		}
+	}
+	return is
+}
+
+func withoutOverviews(all []mountInfo) []mountInfo {
+	return slices.DeleteFunc(slices.Clone(all), func(mnt mountInfo) bool { return isOverview(mnt, all) })
+}
+
+// movedOutOf returns the stacks whose data moves out of a folder that reader mounts, so that the reader will see outdated files.
+func movedOutOf(reader mountInfo, all []mountInfo) (stacks []string) {
+	if !isOverview(reader, all) {
+		return nil
+	}
+	for _, mnt := range all {
+		if isMigrated := mnt.service != ""; isMigrated && contains(reader, mnt) && slices.Contains([]action{adopted, imported}, decide(mnt, all).action) {
 			stacks = addOnce(stacks, mnt.stack)
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(all), func(reader mountInfo) bool {
-		return !slices.ContainsFunc(freed, func(mnt mountInfo) bool { return readsFromAbove(reader, mnt) })
-	}), stacks
+	return stacks
 }
 
 // contains reports whether the files of inner are visible through outer. A mount of a system folder only contains the same path, so that a monitoring

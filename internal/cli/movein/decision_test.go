@@ -1,7 +1,6 @@
 package movein
 
 import (
-	"fmt"
 	"path"
 	"strings"
 	"testing"
@@ -33,6 +32,8 @@ func parseMounts(text string) (all []mountInfo) {
 				u.Kind = compose.ExternalMount
 			case "unknown":
 				u.serverPath = ""
+			case "database":
+				u.isDatabase = true
 			case "stackless":
 				u.service = ""
 			}
@@ -79,12 +80,26 @@ func TestWhatBecomesOfTheFirstMount(t *testing.T) {
 		"a /x missing":                          "adopted /x",
 		"a /x, b / system, b db unknown, b /xy": "adopted /x",
 		"a /x empty":                            "stays it is empty",
-		"a /x system":                           "stays it belongs to the system",
-		"a /x unclear, a /x/db":                 "stays it may have your own files",
-		"a /x, a /x/films users":                "stays it seems to have your own files",
-		"a /x/db, b /x ro":                      "stays stack b mounts /x",
-		"a /x/db, a /x ro":                      "stays it is in /x, which is mounted read-only",
-		"a /x/db, a /x, b /x/other":             "stays it is in /x, which is shared with another stack",
+		"a /s/a/db empty database":              "adopted /s/a",
+		"a /s/a/db empty database, a /s/a/files, a /s/a/x ro, b /s/a/b users, a /s/b users": "adopted /s/a",
+		"a /s/a/db empty database, a /s/a/db/x empty":                                       "adopted /s/a",
+		"a /s/a/db empty database, a /s/a/films users":                                      "stays it is empty",
+		"a /s/a/db empty database, a /s/a/other empty database":                             "stays it is empty",
+		"a /s/a/db empty":            "stays it is empty",
+		"a /s/db empty database":     "stays it is empty",
+		"a /db empty database":       "stays it is empty",
+		"a /x system":                "stays it belongs to the system",
+		"a /x unclear, a /x/db":      "stays it may have your own files",
+		"a /x, a /x/films users":     "stays it seems to have your own files",
+		"a /x/db, b /x ro":           "adopted /x/db",
+		"a /x/db, b /x":              "stays stack b mounts /x",
+		"a /x/db, a /x, b /x ro":     "stays stack b mounts /x",
+		"a /x/films users, b /x ro":  "stays it seems to have your own files",
+		"a /x/db database, a /x ro":  "adopted /x/db",
+		"a /x/own, a /x ro, b /x/db": "adopted /x/own",
+		"a /x ro, b /x/db":           "stays stack b mounts /x/db",
+		"a /x/db, a /x ro":           "stays it is in /x, which is mounted read-only",
+		"a /x/db, a /x, b /x/other":  "stays it is in /x, which is shared with another stack",
 	} {
 		all := parseMounts(uses)
 		f := decide(all[0], all)
@@ -94,23 +109,17 @@ func TestWhatBecomesOfTheFirstMount(t *testing.T) {
 	}
 }
 
-func TestWhichReadersKeepFoldersFromBecomingVolumes(t *testing.T) {
+func TestWhoseDataTheFirstMountNoLongerSees(t *testing.T) {
 	for uses, want := range map[string]string{
-		"a /x/db, b /x ro":                "[/x] keep [a]",
-		"a ./data, b /srv ro":             "[/srv] keep [a]",
-		"a /x/db, b /x ro, c /y, d /z ro": "[/x] keep [a]",
-		"a /x/db, b /x":                   "[] keep []",
-		"a /x, b /x ro":                   "[] keep []",
-		"a /x/db empty, b /x ro":          "[] keep []",
-		"a /x/db stackless, b /x ro":      "[] keep []",
+		"b /x ro, a /x/db, c /x/c, d /y": "a c",
+		"b /srv ro, a ./data":            "a",
+		"b /x, a /x/db":                  "",
+		"b /x ro, a /x":                  "",
+		"b /x ro, a /x/db empty":         "",
+		"b /x ro, a /x/db stackless":     "",
 	} {
-		readers, stacks := blockingReaders(parseMounts(uses))
-
-		var paths []string
-		for _, reader := range readers {
-			paths = append(paths, reader.serverPath)
-		}
-		if got := fmt.Sprintf("%v keep %v", paths, stacks); got != want {
+		all := parseMounts(uses)
+		if got := strings.Join(movedOutOf(all[0], all), " "); got != want {
 			t.Errorf("%s: got %q, want %q", uses, got, want)
 		}
 	}

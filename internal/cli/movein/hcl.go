@@ -8,8 +8,9 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/zclconf/go-cty/cty"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
 // This file formats Go values as expressions in Terraform's language (HCL).
@@ -46,9 +47,9 @@ func expression(value any) string {
 	var parts []string
 	switch value := value.(type) {
 	case string:
-		return quote(value)
+		return compose.Quote(value)
 	case modulePath:
-		return `"${path.module}/` + quote(string(value))[1:] // without the opening quote
+		return `"${path.module}/` + compose.Quote(string(value))[1:] // without the opening quote
 	case asYAML:
 		return "yamlencode(" + expression(object(value)) + ")"
 	case []any:
@@ -75,7 +76,7 @@ func objectKey(key string) string {
 	if bareKey.MatchString(key) && key != "for" { // HCL would read "{ for" as the start of a for expression
 		return key
 	}
-	return quote(key)
+	return compose.Quote(key)
 }
 
 func fitsLine(parts []string) bool {
@@ -83,16 +84,6 @@ func fitsLine(parts []string) bool {
 	line := strings.Join(parts, ", ")
 	return len(line) <= maxWidth && !strings.Contains(line, "\n")
 }
-
-// quote returns text as an HCL string literal. A "$" or "%" directly before an escaped template ("$${" or "%%{") is written as a Unicode escape,
-// because HCL 2.24 would otherwise read it as part of the template's escape.
-func quote(text string) string {
-	quoted := string(hclwrite.TokensForValue(cty.StringVal(text)).Bytes())
-	// In each match, the replacer drops the last "$" or "%", which hclwrite has added as an escape, and writes the others as Unicode escapes.
-	return beforeEscape.ReplaceAllStringFunc(quoted, strings.NewReplacer("${", "{", "%{", "{", "$", `\u0024`, "%", `\u0025`).Replace)
-}
-
-var beforeEscape = regexp.MustCompile(`[$%]{3,}\{`)
 
 // stringsChangedByTerraform returns the strings in value that Terraform would not preserve, because they are invalid UTF-8 or not in Unicode's composed form
 // (NFC).

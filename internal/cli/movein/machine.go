@@ -11,14 +11,15 @@ import (
 // machine holds facts about the computer that runs the command, which is expected to be the Docker host.
 type machine struct {
 	configFolder     string    // the folder that will contain main.tf
+	envFiles         []string  // the env files that all projects share
 	user             user.User // the user who is assumed to have started the projects
 	networkInterface string    // the network interface with the default route
 	containers       []container
 	dockerError      error // why the containers could not be listed, if they couldn't
 }
 
-func thisMachine(ctx context.Context, root string) machine {
-	m := machine{configFolder: realPath(root), user: invokingUser(), networkInterface: defaultInterface()}
+func thisMachine(ctx context.Context, root string, envFiles []string) machine {
+	m := machine{configFolder: realPath(root), envFiles: envFiles, user: invokingUser(), networkInterface: defaultInterface()}
 	m.containers, m.dockerError = listContainers(ctx)
 	return m
 }

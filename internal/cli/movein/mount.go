@@ -20,6 +20,7 @@ type mountInfo struct {
 	content        content // what exists at serverPath, such as an empty folder
 	role           role    // the guessed purpose of the folder
 	isCopyable     bool    // the source is relative, and the provider can copy it as configuration files
+	isDatabase     bool    // the service is a well-known database server
 }
 
 func (mnt mountInfo) isBind() bool { return mnt.Kind == compose.BindMount }
@@ -45,7 +46,7 @@ func (p *project) inspectMounts(ctx context.Context, m machine) (all []mountInfo
 		}
 
 		for _, mount := range slices.Concat(s.Mounts, p.imageVolumes(s)) {
-			mnt := mountInfo{Mount: mount, stack: p.stackName, service: s.Name}
+			mnt := mountInfo{Mount: mount, stack: p.stackName, service: s.Name, isDatabase: compose.IsDatabaseImage(s.Image)}
 			switch mount.Kind {
 			case compose.BindMount:
 				all = append(all, p.inspectBindMount(mnt, s, m))

@@ -25,7 +25,7 @@ terraform {
 
 // String returns the content of main.tf.
 func (c *configuration) String() string {
-	parts := []string{introduction + c.lines() + requiredProviders}
+	parts := []string{introduction + c.lines() + requiredProviders, backupResource}
 	if c.hasSocket() {
 		parts = append(parts, socketResource)
 	}
@@ -59,7 +59,7 @@ func (c *configuration) secretMasker() *strings.Replacer {
 // summary returns the line with totals that is printed after the configuration.
 func (c *configuration) summary() string {
 	var stacks, refused int
-	todos := len(c.todos)
+	todos := len(c.todos) + strings.Count(backupResource, "TODO:")
 	for _, r := range c.resources {
 		todos += len(r.todos)
 		if len(r.refusals) > 0 {
@@ -87,7 +87,7 @@ func (r *resource) String() string {
 // argumentGroups gives the order of the arguments in a resource block. Groups are separated by a blank line.
 var argumentGroups = [][]string{
 	{"name", "files", "env_files", "variables"}, {"contents"}, {"adopt_folders", "volumes"},
-	{"docker_socket", "share_secret_labels", "host_network", "overrides"},
+	{"docker_socket", "share_secret_labels", "host_network", "overrides"}, {"backup"},
 }
 
 func (r *resource) block() string {
@@ -110,7 +110,7 @@ func (r *resource) block() string {
 // arguments returns the arguments of the resource block by name.
 func (r *resource) arguments() object {
 	in := r.input
-	all := object{"name": in.Name, "files": r.localFiles(in.Files)}
+	all := object{"name": in.Name, "files": r.localFiles(in.Files), "backup": r.backupArgument()}
 	if len(in.EnvFiles) > 0 {
 		all["env_files"] = r.localFiles(in.EnvFiles)
 	}

@@ -34,6 +34,11 @@ func readProject(ctx context.Context, in compose.Input, top string, m machine) *
 	p.input.Root = filepath.VolumeName(top) + string(filepath.Separator) // like Docker, read files anywhere in the file system
 	p.input.Variables = map[string]string{}
 	p.findContainers(m.containers)
+	if len(m.envFiles) > 0 {
+		own := p.ownEnvFiles()
+		shared := slices.DeleteFunc(slices.Clone(m.envFiles), func(file string) bool { return slices.Contains(own, file) })
+		p.input.EnvFiles = slices.Concat(shared, own)
+	}
 	p.Inspection = compose.Inspect(ctx, p.input)
 
 	// The first inspection shows which variables and profiles are missing. Fill them in, and then inspect again.
@@ -55,6 +60,14 @@ func readProject(ctx context.Context, in compose.Input, top string, m machine) *
 
 	p.Inspection = compose.Inspect(ctx, p.input)
 	return p
+}
+
+// ownEnvFiles returns the env files with which the project was started, or else its .env if it has one.
+func (p *project) ownEnvFiles() []string {
+	if file := filepath.Join(p.folder(), ".env"); len(p.input.EnvFiles) == 0 && isFile(file) {
+		return []string{file}
+	}
+	return p.input.EnvFiles
 }
 
 // findContainers records the containers that were started from the project's first file. It takes the project's name, Compose files and env files

@@ -21,6 +21,7 @@ type resource struct {
 	importFrom      map[string]string // the import_from values, by their key in the volumes argument
 	composeOverride object            // an additional Compose file that overrides the project's files
 	loaded          compose.Project   // the result of validate; zero if the provider rejects the project
+	backupScope     app.Scope         // the folders that the backup includes and excludes
 
 	explainedWarnings app.Warnings // provider warnings to omit, because a more specific comment covers them
 }

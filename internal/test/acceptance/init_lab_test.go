@@ -59,9 +59,10 @@ func TestOfficialInitMovesAHomeWithItsData(t *testing.T) {
 	there("cd terraform; HOME=$PWD ../homelabops init "+home+" >main.tf", "--setuid", "65534")
 	printed := mustShell(t, "cat "+home+"/terraform/main.tf")
 	t.Log(printed)
-	if strings.Contains(printed, trialPassword) || strings.Contains(printed, "TODO") {
-		t.Error("the configuration has a password, or leaves work to the user")
+	if strings.Contains(printed, trialPassword) || strings.Count(printed, "TODO") != 2 {
+		t.Error("the configuration has a password, or leaves more to the user than the repository and the shared folder")
 	}
+	run.file("terraform.tfvars", fmt.Sprintf("backup_repository = %q\nbackup_password = \"not-a-real-secret\"\n", serverFolder(t)))
 	says(t, run.applies(printed), "my calendars is the new volume", "./data is the new volume")
 
 	for _, r := range trials {
