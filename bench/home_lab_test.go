@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -204,11 +203,7 @@ func (h *home) measureStatus() {
 	for pair := range 5 {
 		var here, there time.Duration
 		inTurn(pair, func() {
-			status := exec.CommandContext(h.b.Context(), filepath.Join(h.built, "terraform-provider-homelabops"), "status")
-			status.Dir = h.Dir
-			began := time.Now()
-			h.must(status.Run())
-			here = time.Since(began)
+			here = h.command("status")
 		}, func() {
 			began := time.Now()
 			_, err := h.lab.Incus(h.b.Context(), "list", "--project", h.client.Project())

@@ -30,11 +30,13 @@ var (
 	largeVolume  = section{"A large volume", "without the provider"}
 	imports      = section{"Imports", "without the provider"}
 	backups      = section{"Backups", "without the provider"}
+	readBackups  = section{"Reading backups", "comparison"}
 	stackUpgrade = section{"PostgreSQL in a stack", "without the provider"}
 	appUpgrade   = section{"PostgreSQL as an App", "without the provider"}
 
 	published = []section{
-		besideDocker, withDefaults, wholeHome, atRest, manyApps, switched, recreated, links, largeVolume, imports, backups, stackUpgrade, appUpgrade,
+		besideDocker, withDefaults, wholeHome, atRest, manyApps, switched, recreated, links, largeVolume, imports, backups, readBackups,
+		stackUpgrade, appUpgrade,
 	}
 
 	// onlyPrinted has the rows that help developers, and answer no question of a user.

@@ -56,6 +56,8 @@ func cpCommand(s *serverOptions) *cobra.Command {
 Write STACK/SERVICE:PATH, or NAME:PATH for an App or an instance. FOLDER/. is the
 content of a folder. Each file gets its name only when it is complete.
 
+With --backup, the stack needn't exist any more.
+
 A file from a backup keeps its owner, and so does a file that is replaced. Others
 go to the service's user, or if that is root, to the owner of their folder.`,
 		Example: `  homelabops cp notes.txt shop/web:/data/
@@ -121,9 +123,9 @@ func (c copyJob) run(ctx context.Context, on server) error {
 }
 
 func (c copyJob) copy(ctx context.Context, from files.Source, to files.Side) error {
-	skipped, err := files.Copy(ctx, from, to, c.to.path)
-	for _, name := range skipped {
-		fmt.Fprintf(c.stderr, "Left out %q, which is a socket, a pipe or a device.\n", name)
+	notes, err := files.Copy(ctx, from, to, c.to.path)
+	for _, note := range notes {
+		fmt.Fprintln(c.stderr, note)
 	}
 	return err
 }
@@ -134,22 +136,26 @@ func (c copyJob) source(ctx context.Context, on server) (files.Source, error) {
 		return files.SourceAt(files.Local(), c.from.path), nil
 	}
 
-	r, err := on.findReplica(ctx, c.from.nameAndService, c.index)
-	if err != nil {
-		return files.Source{}, err
-	}
-	backups, err := on.backupsOf(ctx, r)
+	backups, subject, err := on.backupsOfOperand(ctx, c.from, c.index)
 	if err != nil {
 		return files.Source{}, err
 	}
 
 	entryPrefix := app.BackupPoint("") // `homelabops history` lists a backup as "backup.ID", so that form is accepted too
-	found, err := backups.Open(ctx, strings.TrimPrefix(c.backupID, entryPrefix))
+	found, err := backups.Open(ctx, strings.TrimPrefix(c.backupID, entryPrefix), subject)
 	if err != nil {
 		return files.Source{}, err
 	}
 	fmt.Fprintf(c.stderr, "Reading backup %s of %s (%s).\n", found.ID, backup.When(found.Time), found.Outcome())
-	return found.Source(ctx, r.Instance, c.from.path), nil
+	if excluded := found.Manifest.Excluded(); len(excluded) > 0 {
+		fmt.Fprintf(c.stderr, "It was made without: %s.\n", strings.Join(excluded, ", "))
+	}
+
+	source, err := found.Source(ctx, c.from.path)
+	if source.LinkTarget != "" {
+		fmt.Fprintf(c.stderr, "%s is a link to %s, and is copied as a link.\n", files.Quote(c.from.path), files.Quote(source.LinkTarget))
+	}
+	return source, err
 }
 
 // whileLocked locks the workload that an operand names, and calls use with its replica.

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/cli/files"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
@@ -44,13 +46,19 @@ const (
 
 // workloadHistory holds the restore points and backups of a stack, an App or an instance.
 type workloadHistory struct {
-	replicas     replicas
-	backupAgents backup.Agents  // the instances that run restic; nil if the workload has no `backup` argument
-	entries      []historyEntry // newest first
-	backupsErr   error          // why the backups could not be listed, if they couldn't
+	owner      string
+	replicas   replicas       // empty if the workload is gone
+	backups    files.Backups  // zero if there are none
+	entries    []historyEntry // newest first
+	backupsErr error          // why the backups could not be listed, if they couldn't
 }
 
-func (p workloadHistory) workloadName() string { return p.replicas[0].workloadName() }
+func (p workloadHistory) instances() (all []incus.Instance) {
+	for _, r := range p.replicas {
+		all = append(all, r.rawInstance())
+	}
+	return all
+}
 
 func historyCommand(s *serverOptions) *cobra.Command {
 	cmd := &cobra.Command{
@@ -59,7 +67,8 @@ func historyCommand(s *serverOptions) *cobra.Command {
 		Long: `List the restore points and the backups of a stack, an App or an instance, newest
 first. With an entry of that list, print the edits that return to it.
 
-With a path, list that file or folder in the backups, for use with cp --backup.`,
+With a path, list that file or folder in the backups, for use with cp --backup.
+The backups of a stack that is gone can be listed too.`,
 		Example:               "  homelabops history shop\n  homelabops history shop shop-g3\n  homelabops history shop/web:/data/photos",
 		Args:                  argsBetween(1, 2),
 		ValidArgsFunction:     s.completeNames(1),
@@ -113,63 +122,46 @@ func (s server) listHistory(ctx context.Context, name string) (historyOutput, er
 		return historyOutput{}, err
 	}
 
-	h := historyOutput{Name: history.workloadName(), Entries: append([]historyEntry{}, history.entries...), Problems: []string{}}
+	h := historyOutput{Name: history.owner, Entries: append([]historyEntry{}, history.entries...), Problems: []string{}}
 	if history.backupsErr != nil {
 		h.Problems = append(h.Problems, "the backups could not be listed: "+oneLine(history.backupsErr.Error()))
 	}
+	h.Problems = append(h.Problems, history.backups.Agents.LackProblems(history.owner, history.instances())...)
 	return h, nil
 }
 
 // readHistory reads the restore points and backups of a workload. A failure to list the backups is stored in backupsErr instead of being returned, so
 // that the restore points can still be shown.
 func (s server) readHistory(ctx context.Context, name string) (history workloadHistory, err error) {
-	named, err := s.findReplicas(ctx, name)
-	if err != nil {
-		return history, err
+	var lookupErr error
+	history.owner, history.replicas, lookupErr = s.findOwner(ctx, name)
+	if lookupErr != nil && !errors.As(lookupErr, new(unknownNameError)) {
+		return history, lookupErr
 	}
 
-	// name may select a single instance, but the history covers its whole workload.
-	history.replicas, err = s.findReplicas(ctx, named[0].workloadName())
-	if err != nil {
-		return history, err
+	if lookupErr == nil { // a workload can return to a restore point only while it exists
+		points, err := s.Engine.RestorePoints(ctx, history.owner, history.replicas.appNames()...)
+		if err != nil {
+			return history, fmt.Errorf("could not read the restore points of %s: %w", history.owner, err)
+		}
+		for _, point := range points {
+			history.entries = append(history.entries, entryOfPoint(point))
+		}
 	}
 
-	points, err := s.Engine.RestorePoints(ctx, history.workloadName(), history.replicas.appNames()...)
-	if err != nil {
-		return history, fmt.Errorf("could not read the restore points of %s: %w", history.workloadName(), err)
-	}
-	for _, point := range points {
-		history.entries = append(history.entries, entryOfPoint(point))
-	}
-
-	history.backupAgents, history.backupsErr = s.backupAgentsOf(history.replicas[0])
-	if history.backupAgents != nil {
+	switch history.backups, err = s.backupsOf(ctx, history.owner, history.replicas); {
+	case err == nil:
 		var snapshots []backup.Snapshot
-		snapshots, history.backupsErr = history.backupAgents.List(ctx)
+		snapshots, history.backupsErr = history.backups.List()
 		history.addBackups(snapshots)
+	case lookupErr != nil:
+		return history, explainNoBackups(history.owner, lookupErr, err)
+	case !errors.Is(err, errNoBackups):
+		history.backupsErr = err
 	}
 
 	slices.SortStableFunc(history.entries, func(a, b historyEntry) int { return b.Time.Compare(a.Time) })
 	return history, nil
-}
-
-// backupAgentsOf returns the backup agents of the repository that a replica would be restored from, or nil if the replica is not backed up.
-func (s server) backupAgentsOf(r replica) (backup.Agents, error) {
-	raw := r.app.Project.Where(func(raw incus.Instance) bool { return raw.Name == r.Name })[0]
-	name := app.BackupOf(raw.Config).To // identifies the homelabops_backup resource
-	if name == "" {
-		return nil, nil
-	}
-
-	agents, err := backup.AgentsIn(r.app.Project, s.Engine.PointStore(), name)
-	if err == nil {
-		const anyNode = ""
-		_, err = agents.On(anyNode) // fails unless an agent is running
-	}
-	if err != nil {
-		return nil, err
-	}
-	return agents, nil
 }
 
 // entryOfPoint describes a restore point as an entry of the history.
@@ -193,7 +185,7 @@ func entryOfPoint(p restore.Point) historyEntry {
 func (p *workloadHistory) addBackups(snapshots []backup.Snapshot) {
 	for _, s := range snapshots {
 		name := app.BackupPoint(s.ID)
-		if s.Owner != p.workloadName() || slices.ContainsFunc(p.entries, func(e historyEntry) bool { return e.Name == name }) {
+		if slices.ContainsFunc(p.entries, func(e historyEntry) bool { return e.Name == name }) {
 			continue
 		}
 
@@ -210,6 +202,8 @@ func (p *workloadHistory) addBackups(snapshots []backup.Snapshot) {
 			e.Caution = "is " + s.Outcome()
 		case s.LastBeforeLoss != "": // the ID of an earlier backup that has much more data
 			e.Caution = "has much less data than " + app.BackupPoint(s.LastBeforeLoss)
+		case len(s.Lacks) > 0:
+			e.Caution = "lacks " + strings.Join(s.Lacks, ", ")
 		}
 		p.entries = append(p.entries, e)
 	}
@@ -262,7 +256,7 @@ func (p workloadHistory) findEntry(name string) (historyEntry, error) {
 	}
 
 	if p.backupsErr != nil {
-		return historyEntry{}, fmt.Errorf("%s has no restore point %q, and its backups could not be listed: %w", p.workloadName(), name, p.backupsErr)
+		return historyEntry{}, fmt.Errorf("%s has no restore point %q, and its backups could not be listed: %w", p.owner, name, p.backupsErr)
 	}
-	return historyEntry{}, fmt.Errorf("%s has no entry %q. It has: %s", p.workloadName(), name, cmp.Or(strings.Join(names, ", "), "none"))
+	return historyEntry{}, fmt.Errorf("%s has no entry %q. It has: %s", p.owner, name, cmp.Or(strings.Join(names, ", "), "none"))
 }

@@ -7,9 +7,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
 // This file implements `homelabops history NAME ENTRY`. It restores nothing itself. It prints the configuration edits that make the next apply return
@@ -22,6 +24,8 @@ type restoreInstructions struct {
 	// Images holds the images that must be set again, keyed by service name, or by the name of the App or instance.
 	Images map[string]string `json:"images"`
 	Steps  []string          `json:"steps"`
+
+	isGone bool // the workload has no instances
 }
 
 // restoreInstructions returns the edits that return the workload called name to the history entry called chosen.
@@ -34,12 +38,15 @@ func (s server) restoreInstructions(ctx context.Context, name, chosen string) (r
 	if err != nil {
 		return restoreInstructions{}, err
 	}
-	pastApps, err := history.appsOf(ctx, entry)
+	result := restoreInstructions{historyEntry: entry, Owner: history.owner, Images: map[string]string{}, isGone: len(history.replicas) == 0}
+	pastApps, err := result.readApps(ctx, history)
 	if err != nil {
 		return restoreInstructions{}, err
 	}
-
-	result := restoreInstructions{historyEntry: entry, Owner: history.workloadName(), Images: map[string]string{}}
+	if result.isGone {
+		err := result.addRecoverySteps(ctx, s, pastApps)
+		return result, err
+	}
 
 	// restore_point only takes effect when its value changes, so restoring the same entry again needs an apply without it. That apply must come
 	// before the image edits, or an old image would start on the current data.
@@ -56,24 +63,60 @@ func (s server) restoreInstructions(ctx context.Context, name, chosen string) (r
 	}
 	for _, a := range pastApps {
 		if !a.Upstream && !slices.Contains(history.replicas.appNames(), a.Name) {
-			result.addStep("In the Compose file, add the service %s again, with `image: %s`.", strings.TrimPrefix(a.Name, history.workloadName()+"-"), a.Image)
+			result.addStep("In the Compose file, add the service %s again, with `image: %s`.", strings.TrimPrefix(a.Name, history.owner+"-"), a.Image)
 		}
 	}
 
-	result.addStep("In the resource with name = %q, set `restore_point = %q`.", history.workloadName(), entry.Name)
+	result.addStep("In the resource with name = %q, set `restore_point = %q`.", history.owner, entry.Name)
 	result.addStep("Run `homelabops apply`.")
 	return result, nil
 }
 
-// appsOf returns the workload's Apps, with their images and versions, as they were at the time of an entry.
-func (p workloadHistory) appsOf(ctx context.Context, e historyEntry) (all []restore.App, err error) {
-	if isRestorePoint := e.point != nil; isRestorePoint {
-		return e.point.Apps, nil
+// addRecoverySteps adds the steps that bring back a workload without instances. pastApps are the Apps in the chosen backup.
+func (w *restoreInstructions) addRecoverySteps(ctx context.Context, s server, pastApps []restore.App) error {
+	pastApps = slices.DeleteFunc(pastApps, func(a restore.App) bool { return a.Upstream })
+	var names []string
+	for _, a := range pastApps {
+		names = append(names, a.Name)
+	}
+	left, err := s.Engine.PointStore().ReadStack(ctx, w.Owner, names)
+	if err != nil {
+		return fmt.Errorf("could not read the volumes of %s: %w", w.Owner, err)
 	}
 
-	manifest, err := p.backupAgents.Manifest(ctx, *e.snapshot)
+	// backup.restore never replaces a volume, except one that a failed recovery has left.
+	if slices.ContainsFunc(left.Volumes, func(v volume.Stored) bool { return v.Config[app.KeyRestoring] == "" }) {
+		w.addStep("Put the resource with name = %q back as it was, with its `backup`, and run `homelabops apply`. It starts on the volumes that it has left.",
+			w.Owner)
+		w.addStep("If you want the data of the backup instead, run `homelabops history %s %s` again.", w.Owner, w.Name)
+		return nil
+	}
+
+	for _, a := range pastApps {
+		if name := strings.TrimPrefix(a.Name, w.Owner+"-"); a.Image != "" {
+			w.Images[name] = a.Image
+			w.addStep("Check that %s has the image %s.", name, a.Image)
+		}
+	}
+	w.addStep("In the resource with name = %q, set `restore = %q` in `backup`.", w.Owner, w.snapshot.ID)
+	w.addStep("Run `homelabops apply`.")
+	w.addStep("Remove that ID again, or the next recovery gets the same backup.")
+	return nil
+}
+
+// readApps returns the workload's Apps, with their images and versions, as they were at the time of the entry. For a backup, it also adds a caution if
+// that lacks a folder that is backed up or undecided now.
+func (w *restoreInstructions) readApps(ctx context.Context, history workloadHistory) (all []restore.App, err error) {
+	if isRestorePoint := w.point != nil; isRestorePoint {
+		return w.point.Apps, nil
+	}
+
+	manifest, err := history.backups.Agents.Manifest(ctx, *w.snapshot)
 	if err != nil {
-		return nil, fmt.Errorf("could not read backup %s: %w", e.snapshot.ID, err)
+		return nil, fmt.Errorf("could not read backup %s: %w", w.snapshot.ID, err)
+	}
+	if lacking := manifest.Lacking(history.instances()); len(lacking) > 0 && w.Caution == "" {
+		w.Caution = "lacks " + strings.Join(lacking, ", ")
 	}
 	for _, a := range manifest.Apps {
 		all = append(all, restore.App{Name: a.Name, Image: a.Image, Version: a.Version, Upstream: a.Upstream != ""})
@@ -119,8 +162,10 @@ func (w restoreInstructions) print(out io.Writer) error {
 		lines = append(lines, fmt.Sprintf("%d. %s", n+1, step))
 	}
 
-	lines = append(lines, "", "Your other settings stay as they are now.")
-	lines = append(lines, "What was written since then is lost to the application. The present data first becomes a restore point, so you can undo this.")
+	if !w.isGone {
+		lines = append(lines, "", "Your other settings stay as they are now.")
+		lines = append(lines, "What was written since then is lost to the application. The present data first becomes a restore point, so you can undo this.")
+	}
 	if w.Caution != "" {
 		lines = append(lines, colourize(out, yellow, "CAUTION:")+" "+w.Name+" "+w.Caution+".")
 	}

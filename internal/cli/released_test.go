@@ -1,10 +1,13 @@
 package cli
 
 import (
+	"bytes"
 	"encoding"
+	"encoding/json"
 	"flag"
 	"fmt"
 	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -17,6 +20,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/cli/space"
 	"github.com/homelabops/terraform-provider-homelabops/internal/guest/agent/monitor"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/task"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/recording"
 )
 
 const releasedFile = "testdata/released.txt"
@@ -31,6 +36,10 @@ func TestNoReleasedFlagOrJSONFieldDisappears(t *testing.T) {
 		jsonLines("plan --json ", reflect.TypeFor[brief.Plan]()),
 		jsonLines("df --json ", reflect.TypeFor[[]space.Item]()),
 		jsonLines("outdated --json ", reflect.TypeFor[[]update]()),
+		jsonLines("backup --json ", reflect.TypeFor[[]task.Backup]()),
+		jsonLines("history --json ", reflect.TypeFor[historyOutput]()),
+		jsonLines("history ENTRY --json ", reflect.TypeFor[restoreInstructions]()),
+		jsonLines("history PATH --json ", reflect.TypeFor[pathHistory]()),
 	)
 	text, err := os.ReadFile(releasedFile)
 	if err != nil {
@@ -49,6 +58,27 @@ func TestNoReleasedFlagOrJSONFieldDisappears(t *testing.T) {
 	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(released, present))))
 	if err := os.WriteFile(releasedFile, []byte(strings.Join(all, "\n")+"\n"), 0o644); err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestJSONOfAnEarlierReleaseKeepsAllItsFields(t *testing.T) {
+	outputs := map[string]any{
+		"status": new(status), "df": new([]space.Item), "backup": new([]task.Backup), "switchover": new(map[string]member),
+		"history": new(historyOutput), "history-entry": new(restoreInstructions), "history-path": new(pathHistory),
+	}
+	for _, release := range recording.WithClusterBackups {
+		for name, output := range outputs {
+			recorded, err := os.ReadFile(filepath.Join("../provider/testdata/releases", release, name+".json"))
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			decoder := json.NewDecoder(bytes.NewReader(recorded))
+			decoder.DisallowUnknownFields()
+			if err := decoder.Decode(output); err != nil {
+				t.Errorf("%s of %s: %v", name, release, err)
+			}
+		}
 	}
 }
 

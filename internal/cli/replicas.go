@@ -107,6 +107,11 @@ func (s server) findReplicas(ctx context.Context, words ...string) (replicas, er
 	return found, err
 }
 
+// unknownNameError means that no instance belongs to a workload of the given name.
+type unknownNameError string
+
+func (e unknownNameError) Error() string { return string(e) }
+
 // named returns the replicas of the workload called name, restricted to the given services, if any. name may also be the Incus name of a single instance.
 func (all replicas) named(project, name string, services []string) (replicas, error) {
 	found := all.where(func(r replica) bool { return r.workloadName() == name })
@@ -114,7 +119,8 @@ func (all replicas) named(project, name string, services []string) (replicas, er
 		found = all.where(func(r replica) bool { return r.Name == name })
 	}
 	if len(found) == 0 {
-		return nil, fmt.Errorf("project %s has no stack, App or instance %q. It has: %s", project, name, all.listForMessage(replica.workloadName))
+		return nil, unknownNameError(fmt.Sprintf("project %s has no stack, App or instance %q. It has: %s",
+			project, name, all.listForMessage(replica.workloadName)))
 	}
 
 	for _, service := range services {
@@ -125,25 +131,30 @@ func (all replicas) named(project, name string, services []string) (replicas, er
 	return found.where(func(r replica) bool { return len(services) == 0 || slices.Contains(services, r.service()) }), nil
 }
 
-// findReplica returns one replica of the App or service that words select: the one whose ordinalOrNode is index or, if index is empty, the first that is
-// running. If none is running, it returns the first.
+// findReplica returns one replica of the App or service that words select; see choose.
 func (s server) findReplica(ctx context.Context, words []string, index string) (replica, error) {
 	found, err := s.findReplicas(ctx, words...)
 	if err != nil {
 		return replica{}, err
 	}
-	if len(found.appNames()) > 1 {
-		return replica{}, fmt.Errorf("name a service of %s. It has: %s", words[0], found.listForMessage(replica.service))
+	return found.choose(words, index)
+}
+
+// choose returns one of the replicas that words have selected: the one whose ordinalOrNode is index or, if index is empty, the first that is running. If
+// none is running, it returns the first.
+func (all replicas) choose(words []string, index string) (replica, error) {
+	if len(all.appNames()) != 1 {
+		return replica{}, fmt.Errorf("name a service of %s. It has: %s", words[0], all.listForMessage(replica.service))
 	}
 	if index == "" {
-		return found[max(slices.IndexFunc(found, replica.Running), 0)], nil
+		return all[max(slices.IndexFunc(all, replica.Running), 0)], nil
 	}
 
-	at := slices.IndexFunc(found, func(r replica) bool { return r.ordinalOrNode() == index })
+	at := slices.IndexFunc(all, func(r replica) bool { return r.ordinalOrNode() == index })
 	if at < 0 {
-		return replica{}, fmt.Errorf("%s has no replica %q. It has: %s", strings.Join(words, "/"), index, found.listForMessage(replica.ordinalOrNode))
+		return replica{}, fmt.Errorf("%s has no replica %q. It has: %s", strings.Join(words, "/"), index, all.listForMessage(replica.ordinalOrNode))
 	}
-	return found[at], nil
+	return all[at], nil
 }
 
 const indexUsage = "number or node of the replica (default: the first that runs)"

@@ -15,6 +15,7 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/cli/movein"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider"
@@ -95,10 +96,22 @@ by the variables HOMELABOPS_*, or else on this machine.`,
 	for _, cmd := range onServer {
 		cmd.Flags().StringVar(&s.remote, "remote", "", "remote of the Incus CLI")
 		cmd.Flags().StringVar(&s.project, "project", "", "project of Incus")
+		cmd.PersistentPreRunE = refuseEmptyFlags
 		root.AddCommand(cmd)
 	}
 	root.AddCommand(movein.Command(), planCommand(), applyCommand(), nightlyCommand()) // movein.Command is `homelabops init`
 	return root
+}
+
+// refuseEmptyFlags returns an error for a flag that is given an empty value. Such a value comes from an unset variable of a script, which must not get
+// the live data in place of a backup, or the default project in place of another.
+func refuseEmptyFlags(cmd *cobra.Command, _ []string) (err error) {
+	cmd.Flags().Visit(func(flag *pflag.Flag) {
+		if flag.Value.String() == "" {
+			err = fmt.Errorf("--%s is empty. Give it a value, or leave it out", flag.Name)
+		}
+	})
+	return err
 }
 
 // argsBetween returns a validator that accepts from least to most positional arguments, and otherwise reports the command's usage.

@@ -262,6 +262,11 @@ var tables = []table{
 		},
 	},
 	{path: "internal/guest/agent/backups/loss_test.go", rules: []string{"loss.go"}},
+	{path: "internal/guest/agent/backups/check_test.go", rules: []string{"check.go isCheckDue checkOptions estimateSize"}},
+	{path: "internal/guest/agent/backups/tablespace_test.go", rules: []string{"tablespace.go IsDatabaseLink linksOutside targetsIn"}},
+	{path: "internal/server/backup/places_test.go", rules: []string{"places.go WritablePlaces ExistingVolumes Undecided"}},
+	{path: "internal/server/backup/mounts_test.go", rules: []string{"mounts.go MountOf StoredPaths StoredPath"}},
+	{path: "internal/cli/files/backups_test.go", rules: []string{"backups.go choose layoutsIn"}},
 	{path: "internal/guest/agent/backups/repository_test.go", rules: []string{"repository.go open"}},
 	{path: "internal/server/temporary/freeze_test.go", rules: []string{"freeze.go Thaw"}},
 

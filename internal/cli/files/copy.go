@@ -4,6 +4,7 @@ package files
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,10 +37,14 @@ type entry struct {
 	content     io.Reader
 	linkTarget  string // set only for a symbolic link
 	backupOwner *Owner // set only if the entry comes from a backup
+	whyLeftOut  string // set for an entry that is only reported; it continues the sentence "It …"
 }
 
 // Source is a file or a folder to be copied.
 type Source struct {
+	// LinkTarget is set if the source itself is copied as a symbolic link.
+	LinkTarget string
+
 	name string // as the user wrote it
 	// walk visits each folder before its content.
 	walk func(visit func(entry) error) error
@@ -47,7 +52,7 @@ type Source struct {
 
 // SourceAt returns the Source for a path on a Side. If the path itself is a symbolic link, it is followed. Links inside a folder are copied as links.
 func SourceAt(side Side, name string) Source {
-	return Source{name, func(visit func(entry) error) error { return walk(side, side.resolveLinks(name), ".", visit) }}
+	return Source{name: name, walk: func(visit func(entry) error) error { return walk(side, side.resolveLinks(name), ".", visit) }}
 }
 
 // walk calls visit for the entry name, which is relative to top, and then for everything below it.
@@ -92,37 +97,36 @@ func walk(side Side, top, name string, visit func(entry) error) error {
 	return nil
 }
 
-// Copy copies a source to the path name, following the rules of `docker cp`. It returns the sockets, pipes and devices that it has skipped.
-func Copy(ctx context.Context, from Source, to Side, name string) (skipped []string, err error) {
+// Copy copies a source to the path name, following the rules of `docker cp`. It returns a sentence for each entry that it has left out.
+func Copy(ctx context.Context, from Source, to Side, name string) (notes []string, err error) {
 	var top string // the path that the root of the source is copied to
+	w := newWriter(ctx, to)
 
 	// An entry is accepted only if its parent was copied as a folder. This prevents a source from writing through a symbolic link.
 	isFolder := map[string]bool{}
 	err = from.walk(func(e entry) (err error) {
-		isSpecial := e.mode.Type()&^(fs.ModeDir|fs.ModeSymlink) != 0
+		if isSpecial(e.mode) {
+			e.whyLeftOut = "is a " + string(kindOf(e.mode))
+		}
+
 		switch {
-		case ctx.Err() != nil:
-			return context.Cause(ctx)
-		case e.name == "." && isSpecial:
-			return fmt.Errorf("%s is neither a file nor a folder", from.name)
+		case e.name == "." && e.whyLeftOut != "":
+			return fmt.Errorf("%s %s, and can't be copied", Quote(from.name), e.whyLeftOut)
 		case e.name == ".": // the source itself, which is always the first entry
 			if top, err = destination(from, e, to, name); err != nil {
 				return err
 			}
+		case e.whyLeftOut != "":
+			notes = append(notes, fmt.Sprintf("Left out %s, which %s.", Quote(path.Join(from.name, e.name)), e.whyLeftOut))
+			return nil
 		case !filepath.IsLocal(e.name) || !isFolder[filepath.ToSlash(filepath.Dir(e.name))]:
 			return fmt.Errorf("%q is no name for a file here", e.name)
-		case isSpecial:
-			skipped = append(skipped, path.Join(from.name, e.name))
-			return nil
 		}
 
 		isFolder[e.name] = e.mode.IsDir()
-		if err := write(ctx, to, path.Join(top, e.name), e); err != nil {
-			return fmt.Errorf("could not write %s, which stays as it was: %w", path.Join(top, e.name), err)
-		}
-		return nil
+		return w.add(path.Join(top, e.name), e)
 	})
-	return skipped, err
+	return notes, cmp.Or(w.wait(), err)
 }
 
 // destination returns the path that the root of the source is copied to: inside name if that is an existing folder, and otherwise name itself.

@@ -27,7 +27,7 @@ func TestAFailedCopyLeavesTheOldFile(t *testing.T) {
 		if err := os.WriteFile(folder+"/old", []byte("old"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		source := Source{"source/.", func(visit func(entry) error) error {
+		source := Source{name: "source/.", walk: func(visit func(entry) error) error {
 			err := visit(entry{name: ".", mode: fs.ModeDir})
 			for _, e := range entries {
 				err = cmp.Or(err, visit(e))

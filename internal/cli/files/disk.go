@@ -1,12 +1,13 @@
 package files
 
 import (
-	"cmp"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/pkg/sftp"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
@@ -27,9 +28,18 @@ type fileSystem interface {
 
 	list(folder string) ([]string, error)
 	open(name string) (io.ReadCloser, error)
-	// create writes a new file that no other user can read, and returns its size.
-	create(name string, content io.Reader) (int64, error)
+	// create creates an empty file. It fails if the name exists.
+	create(name string) (newFile, error)
 }
+
+// newFile is a file that is open for writing.
+type newFile interface {
+	io.ReaderFrom
+	io.Closer
+	Chmod(mode fs.FileMode) error
+}
+
+const createFlags = os.O_WRONLY | os.O_CREATE | os.O_EXCL
 
 // local is the local machine, both as a fileSystem and as a Side. Local copies belong to the current user, so Chown does nothing and Chmod drops
 // special bits such as setuid.
@@ -55,14 +65,7 @@ func (local) list(folder string) (names []string, err error) {
 	return names, err
 }
 
-func (local) create(name string, content io.Reader) (int64, error) {
-	file, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return 0, err
-	}
-	size, err := io.Copy(file, content)
-	return size, cmp.Or(err, file.Close())
-}
+func (local) create(name string) (newFile, error) { return os.OpenFile(name, createFlags, 0o600) }
 
 // Local returns the Side for the local machine.
 func Local() Side { return local{} }
@@ -91,13 +94,23 @@ func (r remoteFS) list(folder string) (names []string, err error) {
 	return names, err
 }
 
-func (r remoteFS) create(name string, content io.Reader) (size int64, err error) {
-	file, err := r.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL)
-	if err != nil {
-		return 0, err
+func (r remoteFS) create(name string) (newFile, error) {
+	file, err := r.OpenFile(name, createFlags)
+	return remoteFile{file}, err
+}
+
+// remoteFile is a newFile that writes a large file with concurrent requests.
+type remoteFile struct{ *sftp.File }
+
+func (f remoteFile) ReadFrom(content io.Reader) (int64, error) {
+	const onePacket = 32 << 10
+	if limited, isLimited := content.(*io.LimitedReader); isLimited && limited.N <= onePacket { // not worth starting goroutines
+		data, err := io.ReadAll(content)
+		if err != nil || len(data) == 0 {
+			return 0, err
+		}
+		size, err := f.Write(data)
+		return int64(size), err
 	}
-	if err = file.Chmod(0o600); err == nil {
-		size, err = file.ReadFromWithConcurrency(content, 0) // 0 selects the client's maximum concurrency
-	}
-	return size, cmp.Or(err, file.Close())
+	return f.ReadFromWithConcurrency(content, 0) // 0 selects the client's maximum concurrency
 }

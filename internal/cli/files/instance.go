@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path"
+	"sync"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
@@ -21,7 +21,10 @@ type Instance struct {
 	instance *inventory.Instance
 	writer   *Owner // the user who runs the instance's software; nil if the instance is only read
 	connect  func(incus.FileTree) (incus.Tree, error)
-	trees    map[incus.FileTree]incus.Tree // open connections
+	mounts   mountTable
+
+	mu    sync.Mutex
+	trees map[incus.FileTree]incus.Tree // open connections
 }
 
 // OpenInstance returns the Side for an instance. writer is the user who runs the instance's software, or nil if the instance is only read.
@@ -34,7 +37,7 @@ func OpenInstance(ctx context.Context, server *incus.Client, i *inventory.Instan
 		open = server.OpenTreeToWrite
 	}
 	connect := func(t incus.FileTree) (incus.Tree, error) { return open(connCtx, t) }
-	return &Instance{instance: i, writer: writer, connect: connect, trees: map[incus.FileTree]incus.Tree{}}
+	return &Instance{instance: i, writer: writer, connect: connect, mounts: mountsOfInstance(i), trees: map[incus.FileTree]incus.Tree{}}
 }
 
 // Close closes the connections to the instance and its volumes.
@@ -44,15 +47,15 @@ func (i *Instance) Close() {
 	}
 }
 
-// locateIn returns the storage behind a path in an instance. Network shares are not Incus devices, so they are read from the settings of the
+// mountsOfInstance returns the mounts of an instance. Network shares are not Incus devices, so they are read from the settings of the
 // launcher, the provider's wrapper around the main process, which mounts them when the instance starts.
-func locateIn(i *inventory.Instance, name string) location {
+func mountsOfInstance(i *inventory.Instance) mountTable {
 	settings, _ := launcher.Parse(i.Config[launcher.Key]) // without valid settings, there are no shares
 	var shares []string
 	for _, share := range settings.Shares {
 		shares = append(shares, share.Path)
 	}
-	return locate(path.Join("/", name), i.Devices, shares)
+	return mountsOf(i.Devices, shares)
 }
 
 func (i *Instance) isStopped() bool { return i.instance.Status == incus.StatusStopped }
@@ -61,7 +64,7 @@ func (i *Instance) isStopped() bool { return i.instance.Status == incus.StatusSt
 // returns the path within the file system that it has connected to.
 func (i *Instance) fileSystemOf(name string) (fileSystem, string, error) {
 	wanted := incus.FileTree{Instance: i.instance.Name}
-	switch at := locateIn(i.instance, name); {
+	switch at := i.mounts.locate(name); {
 	case !i.isStopped(), at.storage == rootDisk: // reachable through the instance
 	case at.storage == inVolume:
 		wanted = incus.FileTree{Pool: at.pool, Volume: at.volume}
@@ -72,6 +75,8 @@ func (i *Instance) fileSystemOf(name string) (fileSystem, string, error) {
 		return nil, "", fmt.Errorf("%s is stopped, and has %s only while it runs. Start it first", i.instance.Name, at.mountPoint)
 	}
 
+	i.mu.Lock()
+	defer i.mu.Unlock()
 	if _, isOpen := i.trees[wanted]; !isOpen {
 		tree, err := i.connect(wanted)
 		if err != nil {
@@ -99,7 +104,7 @@ func (i *Instance) softwareUser() Owner { return *i.writer }
 
 // checkWritable implements Side. It returns an error if the path is on a read-only mount, or is itself a mount point that can't be replaced.
 func (i *Instance) checkWritable(name string) error {
-	switch at := locateIn(i.instance, name); {
+	switch at := i.mounts.locate(name); {
 	case at.readOnly:
 		return fmt.Errorf("%s is mounted read-only", at.mountPoint)
 	case at.mountPoint == name && at.storage == onServer:

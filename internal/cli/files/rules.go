@@ -48,10 +48,12 @@ type location struct {
 	readOnly     bool
 }
 
-// locate returns the location of a path, which must not contain symbolic links, by finding the innermost mount above it. devices are the instance's
-// Incus devices, and shares are the mount points of its network shares.
-func locate(name string, devices map[string]map[string]string, shares []string) location {
-	mounts := map[string]location{}
+// mountTable holds the mounts of an instance, by their paths.
+type mountTable map[string]location
+
+// mountsOf returns the mounts of an instance. devices are its Incus devices, and shares are the mount points of its network shares.
+func mountsOf(devices map[string]map[string]string, shares []string) mountTable {
+	mounts := mountTable{}
 	for _, at := range append([]string{"/dev", "/proc", "/run", "/sys"}, shares...) {
 		mounts[at] = location{storage: onlyWhileRunning}
 	}
@@ -61,7 +63,12 @@ func locate(name string, devices map[string]map[string]string, shares []string) 
 			mounts[path.Join("/", launcher.FinalPath(device["path"]))] = locationOf(device)
 		}
 	}
+	return mounts
+}
 
+// locate returns the location of a path, which must not contain symbolic links, by finding the innermost mount above it.
+func (mounts mountTable) locate(name string) location {
+	name = path.Join("/", name)
 	for at := name; at != "/"; at = path.Dir(at) {
 		if found, isMount := mounts[at]; isMount {
 			found.mountPoint = at

@@ -41,7 +41,7 @@ func TestWhereThePathOfAnInstanceIs(t *testing.T) {
 		"/data/nas/a": {storage: onlyWhileRunning, path: "/a", mountPoint: "/data/nas"},
 		"/dev/zigbee": {storage: onlyWhileRunning, path: "/zigbee", mountPoint: "/dev"},
 	} {
-		if got := locate(name, devices, []string{"/data/nas"}); got != want {
+		if got := mountsOf(devices, []string{"/data/nas"}).locate(name); got != want {
 			t.Errorf("%s: got %+v, want %+v", name, got, want)
 		}
 	}
