@@ -65,7 +65,8 @@ func (r *rig) compareCopies() {
 	}
 }
 
-// compareSearches multiplies the five backups with `restic rewrite`, which copies each of them to another time.
+// compareSearches multiplies the five backups with `restic rewrite`, which copies each of them to another time. The file has few
+// neighbours, because restic would otherwise spend so long on reading them that the provider's share would not show.
 func (r *rig) compareSearches() {
 	count := 5
 	for _, wanted := range []int{40, 400} {
@@ -76,8 +77,8 @@ func (r *rig) compareSearches() {
 
 		for pair := range 5 {
 			var here, floor time.Duration
-			inTurn(pair, func() { here = r.command("history", "shop:/cache/small/7/3600") }, func() {
-				floor = r.inAgent("backup restic find --no-lock /backup/shop/shop-data/small/7/3600")
+			inTurn(pair, func() { here = r.command("history", "shop:/cache/0/1") }, func() {
+				floor = r.inAgent("backup restic find --no-lock /backup/shop/shop-data/0/1")
 			})
 			compare(fmt.Sprintf("`history` of a file in %d backups, compared with `restic find`", wanted), 2, here, floor).section = readBackups
 		}
