@@ -47,9 +47,13 @@ func (s Scope) HasShare(name string) bool {
 // Excludes reports whether the volume with the given key is excluded entirely.
 func (s Scope) Excludes(key string) bool { return slices.Contains(s.Exclude, key) }
 
-// ExcludesPlace reports whether a whole folder, share or external volume is excluded, by its own name or by that of a folder above it.
+// ExcludesPlace reports whether a whole folder, share or external volume is excluded, by its own name or by that of a folder above it. The entry "/"
+// excludes only a mount of the server's root, so that it can't answer for all other folders.
 func (s Scope) ExcludesPlace(name string) bool {
-	return slices.ContainsFunc(s.Exclude, func(entry string) bool { return PathIsWithin(name, strings.TrimSuffix(entry, "/**")) })
+	return slices.ContainsFunc(s.Exclude, func(entry string) bool {
+		folder := strings.TrimSuffix(entry, "/**")
+		return entry == name || (strings.Trim(folder, "/") != "" && PathIsWithin(name, folder))
+	})
 }
 
 // IsServerEntry reports whether an entry of Exclude begins with a path of the server or the name of a share, rather than with a volume key.

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/operation/recovery"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/spelling"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
@@ -86,20 +87,31 @@ func decodePrivate(encoded []byte) map[string][]byte {
 	return private
 }
 
-// toleratesUnknownKeys reports whether a plan restores a backup, or leaves a resource as it was deployed with its unknown keys.
+// toleratesUnknownKeys reports whether a plan creates a resource from a backup. For a resource that was deployed with its unknown keys, it reports
+// whether the plan leaves the resource as it is, or restores its data.
 func (s misspeltKeys) toleratesUnknownKeys(req *tfprotov6.PlanResourceChangeRequest) bool {
 	prior, _ := s.argumentsOf(req.TypeName, req.PriorState)
 	proposed, _ := s.argumentsOf(req.TypeName, req.ProposedNewState)
+	asksForRestore := restoreOf(proposed) != "" && restoreOf(proposed) != recovery.None && restoreOf(proposed) != restoreOf(prior)
 	if len(prior) == 0 {
-		var backup map[string]tftypes.Value
-		return proposed["backup"].As(&backup) == nil && !backup["restore"].IsNull()
+		return asksForRestore
 	}
 
 	schemas, _ := s.schemas()
+	isChanged := func(name string) bool { return !proposed[name].Equal(prior[name]) }
 	isEdited := slices.ContainsFunc(schemas.ResourceSchemas[req.TypeName].Block.Attributes, func(a *tfprotov6.SchemaAttribute) bool {
-		return !a.WriteOnly && !proposed[a.Name].Equal(prior[a.Name])
+		return !a.WriteOnly && isChanged(a.Name)
 	})
-	return !isEdited && decodePrivate(req.PriorPrivate)[hadNoUnknownKey] == nil
+	return decodePrivate(req.PriorPrivate)[hadNoUnknownKey] == nil && (!isEdited || asksForRestore || isChanged("restore_point"))
+}
+
+// restoreOf returns the value of backup.restore among a resource's arguments, or "" if it is null or unknown.
+func restoreOf(arguments map[string]tftypes.Value) (restore string) {
+	var backup map[string]tftypes.Value
+	if arguments["backup"].As(&backup) == nil {
+		_ = backup["restore"].As(&restore)
+	}
+	return restore
 }
 
 // argumentsOf decodes the configuration or the state of a resource. The result is empty if the value is null or unknown.

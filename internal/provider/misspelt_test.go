@@ -1,6 +1,7 @@
 package provider_test
 
 import (
+	"strings"
 	"testing"
 
 	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
@@ -45,6 +46,11 @@ func TestAResourceThatWasDeployedWithAMisspeltKeyWorksUntilItsNextEdit(t *testin
 	s.MustNot("refresh", s.Refresh())
 	s.MustBeSettled(s.Config)
 	Says(t, s.Plan(s.Tag("1.1.0")).Diagnostics, "Unknown key", `Did you mean "rehearse"?`)
+	for _, rescue := range []Values{With(s.Config, "restore_point", "shop-g0"), BackedUp(s.Config, "restore", "latest")} {
+		if said := s.Plan(rescue).Diagnostics; strings.Contains(Texts(said), "ERROR: Unknown key") {
+			t.Errorf("a rescue is refused:\n%s", Texts(said))
+		}
+	}
 	s.MustNot("destroy", s.Destroy())
 }
 
@@ -53,5 +59,6 @@ func TestAMisspeltKeyDoesNotBlockARecovery(t *testing.T) {
 	s := NewShop(t)
 	s.Declares(s.Config, misspeltRollout)
 	Says(t, s.Plan(BackedUp(s.Config)).Diagnostics, "Unknown key")
+	Says(t, s.Plan(BackedUp(s.Config, "restore", "none")).Diagnostics, "Unknown key")
 	s.MustNot("plan", s.Plan(BackedUp(s.Config, "restore", "latest")).Diagnostics)
 }

@@ -45,7 +45,7 @@ resource "homelabops_backup" "home" {
 `
 
 // transitFolder matches the folders that an application empties itself. A backup fails if one of its folders has become empty, so it must not have them.
-var transitFolder = regexp.MustCompile(`(?i)/(consume|import|watch|incomplete|transcod(es?|ing)|te?mp)$`)
+var transitFolder = regexp.MustCompile(`(?i)/(consume|import|watch|downloads?|(in)?complete|usenet|transcod(es?|ing)|te?mp)$`)
 
 // containsIncus matches the folders that contain the data of Incus itself.
 var containsIncus = regexp.MustCompile(`^/(var(/lib)?)?$`)

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"strings"
 	"cmp"
 	"context"
 	"errors"
@@ -141,6 +142,9 @@ func (j *Job) ExplainFailure(err error) {
 	}
 	failure.Now = append(failure.Now, fmt.Sprintf("The data that was restored from backup %s is kept, and the next apply starts on it again. "+
 		"To try another backup, choose one with `homelabops history %s`, and set backup.restore to its ID.", j.restoredBackup.snapshot.ID, j.owner()))
+	if len(j.Folders) > 0 {
+		failure.Now = append(failure.Now, "In that case, first move the files out of "+strings.Join(j.Folders, ", ")+", because a restore overwrites none.")
+	}
 }
 
 // restoreVolumes creates and fills the volumes of a backup that the server lacks, and restores the group's new upstreams. It tags the volumes with the

@@ -129,16 +129,24 @@ func (q Question) choices() (lines []string) {
 		lines = append(lines, fmt.Sprintf("%s = [%s] # %s", argument, compose.Quote(entry), effect))
 	}
 
-	isFile := q.Kind == backup.FolderPlace && !compose.SeemsFolder(q.Name)
-	if q.CanAdopt && q.Kind == backup.FolderPlace && !isFile {
-		add("adopt_folders", q.Name, "for data that only this stack uses: move it into a volume")
+	// The plan can't see the server's files, so a name with a dot gets the lines for both a folder and a file.
+	parent, condition := path.Dir(q.Name), ""
+	mayBeFile := q.Kind == backup.FolderPlace && strings.Contains(path.Base(q.Name), ".")
+	if mayBeFile {
+		condition = "if it is a folder, "
 	}
-	switch {
-	case !q.CanList, q.IsDatabase, q.Kind == backup.DiskPlace:
-	case !isFile:
-		add("folders", q.Name, "for other files, but no database: back it up where it is")
-	case path.Dir(q.Name) != "/":
-		add("folders", path.Dir(q.Name), "back up the folder with this file")
+
+	if q.CanAdopt && q.Kind == backup.FolderPlace && q.Name != "/" {
+		add("adopt_folders", q.Name, condition+"for data that only this stack uses: move it into a volume")
+	}
+	if q.CanAdopt && q.IsDatabase && parent != "/" { // an empty entry of adopt_folders counts as a disk that isn't mounted
+		add("adopt_folders", parent, "the same if it is still empty; this adopts all of the stack's folders there")
+	}
+	if q.CanList && !q.IsDatabase && q.Kind != backup.DiskPlace && q.Name != "/" {
+		add("folders", q.Name, condition+"for other files, but no database: back it up where it is")
+		if mayBeFile && parent != "/" {
+			add("folders", parent, "if it is a file: back up its folder")
+		}
 	}
 	add("exclude", q.Name, "don't back it up")
 	return lines

@@ -49,7 +49,7 @@ func (r *Reader) readBackupScope(m backupModel, p *recovery.Policy) {
 func isValidExclusion(entry string, scope app.Scope) bool {
 	folder := scope.FolderOf(entry)
 	if folder == "" && app.IsServerEntry(entry) {
-		return entry != "/"
+		return true
 	}
 	_, err := gopath.Match(strings.TrimPrefix(entry, folder), "")
 	return err == nil

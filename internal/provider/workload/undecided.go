@@ -3,12 +3,14 @@ package workload
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation/recovery"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
@@ -20,16 +22,17 @@ type Occasion int
 // The occasions of a plan. Only an Edit is refused. Terraform makes an ordinary plan before `terraform destroy`, so an error in a plan without an edit
 // would block the destroy, as well as repairs and nightly updates. A rescue must not wait for a decision about future backups.
 const (
-	NoEdit Occasion = iota // the configuration is the deployed one
-	Edit                   // the user creates or edits the workload
-	Rescue                 // the user restores data, or gives up a dead node
+	NoEdit   Occasion = iota // the configuration is the deployed one
+	Edit                     // the user creates or edits the workload
+	Rescue                   // the user returns to a restore point, or gives up a dead node
+	Recovery                 // the user creates the workload with backup.restore; this counts as an Edit if the workload has no backup
 )
 
 // OccasionOf returns the occasion of a plan that neither returns to a restore point nor gives up a node.
 func (p Protection) OccasionOf(isNew, isEdited bool) Occasion {
 	switch {
 	case isNew && p.backupPolicy().RequestsRestore():
-		return Rescue
+		return Recovery
 	case isNew, isEdited:
 		return Edit
 	}
@@ -55,12 +58,23 @@ func (r *Base) CheckUndecided(ctx context.Context, s BackupScope, occasion Occas
 	}
 
 	text := recovery.DescribeQuestions(questions)
-	if occasion == Edit {
+	if occasion == Edit || (occasion == Recovery && r.hasNoBackup(ctx, s)) {
 		return diag.Diagnostics{outcome.Refusal("%s %q: %s\n\nNothing was changed.", r.Noun, s.Name, text)}
 	}
 	return outcome.Warnings(r.Noun, s.Name, app.Warnings{
 		app.Warningf("Backups lack data", "%s\n\nIts backups go on without these places, and its next edit is refused until you have chosen.", text),
 	})
+}
+
+// hasNoBackup reports whether the repository is known to have no backup of a workload. Users leave restore = "latest" in their configurations, and so
+// also give it to new workloads. If the agent doesn't exist yet, Terraform plans again once it does.
+func (r *Base) hasNoBackup(ctx context.Context, s BackupScope) bool {
+	agents, err := backup.FindAgents(ctx, r.Connection.Reader.PointStore(), s.Backup.To)
+	if err != nil {
+		return false
+	}
+	all, err := agents.List(ctx)
+	return err == nil && !slices.ContainsFunc(all, func(one backup.Snapshot) bool { return one.Owner == s.Name })
 }
 
 // checkUndecided is CheckUndecided for an App or an instance.

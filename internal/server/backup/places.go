@@ -36,7 +36,7 @@ type Place struct {
 
 var (
 	// systemPath matches the paths of the server that hold no data of an application, although Compose files often mount them without :ro.
-	systemPath = regexp.MustCompile(`^/(|tmp|etc|usr|lib|var/log)$|\.sock(et)?$` +
+	systemPath = regexp.MustCompile(`^/(tmp|usr|lib|var/log)$|\.sock(et)?$` +
 		`|^/(dev|proc|sys|boot|(var/)?run|(usr/)?lib/(modules|firmware)|usr/(s?bin|src|share/(zoneinfo|fonts))|tmp/\.X11-unix|var/lib/dbus)(/|$)` +
 		`|^/etc/(localtime|timezone|machine-id|hosts|hostname|resolv\.conf|passwd|group|os-release)$`)
 	// removableDisk matches the paths at which udisks mounts disks. They are below /run, but hold the user's files.

@@ -11,17 +11,17 @@ import (
 
 // This file tests that a backup with default settings has all the data, and that damage is noticed.
 
-// homeProjects keep their data in the folders of a shared env file. The dashboard reads the parent of the others, and two of them share their downloads.
+// homeProjects keep their data in the folders of a shared env file. The dashboard reads the parent of the others, and two of them share a library.
 var homeProjects = map[string]string{
 	"wiki": `services:
-  web: {image: "example/service:1", restart: always, volumes: ["${DATA}/wiki/files:/config", "${MEDIA}/downloads:/downloads"]}
+  web: {image: "example/service:1", restart: always, volumes: ["${DATA}/wiki/files:/config", "${MEDIA}/library:/library"]}
   db:
     image: postgres:17.6
     restart: always
     environment: {POSTGRES_PASSWORD: secret}
     volumes: ["${DATA}/wiki/db:/var/lib/postgresql/data"]
 `,
-	"films":     `services: {web: {image: "example/service:1", restart: always, volumes: ["${DATA}/films:/config", "${MEDIA}/downloads:/downloads"]}}`,
+	"films":     `services: {web: {image: "example/service:1", restart: always, volumes: ["${DATA}/films:/config", "${MEDIA}/library:/library"]}}`,
 	"dashboard": `services: {web: {image: "example/service:1", restart: always, volumes: ["${DATA}:/appdata:ro"]}}`,
 }
 
@@ -33,7 +33,7 @@ func TestOfficialInitGivesAHomeThatSurvivesItsServer(t *testing.T) {
 		run.file("projects/"+name+"/compose.yaml", file)
 	}
 	run.file("shared.env", fmt.Sprintf("DATA=%[1]s/appdata\nMEDIA=%[1]s/media\n", disk))
-	mustShell(t, "cd "+disk+"; mkdir -p appdata/wiki/files appdata/wiki/db appdata/films media/downloads; touch appdata/wiki/files/old appdata/films/old")
+	mustShell(t, "cd "+disk+"; mkdir -p appdata/wiki/files appdata/wiki/db appdata/films media/library; touch appdata/wiki/files/old appdata/films/old")
 	run.file("terraform.tfvars", fmt.Sprintf("backup_repository = %q\nbackup_password = \"not-a-real-secret\"\n", serverFolder(t)))
 
 	run.w.Env = append(run.w.Env, s.overHTTPS()...)
@@ -42,7 +42,7 @@ func TestOfficialInitGivesAHomeThatSurvivesItsServer(t *testing.T) {
 	u.types(0, "homelabops init --env-file shared.env projects >main.tf; cat main.tf; $TERRAFORM init >/dev/null", "WILL SEE OUTDATED FILES", "Stacks: 3")
 	u.types(0, "homelabops apply -auto-approve")
 
-	files := [][2]string{{"wiki-web", "/config/a"}, {"wiki-web", "/downloads/b"}, {"films-web", "/config/c"}, {"films-web", "/downloads/d"}}
+	files := [][2]string{{"wiki-web", "/config/a"}, {"wiki-web", "/library/b"}, {"films-web", "/config/c"}, {"films-web", "/library/d"}}
 	for _, file := range files {
 		s.inside(file[0], "echo written >"+file[1])
 	}

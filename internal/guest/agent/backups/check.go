@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -68,11 +69,12 @@ func checkOptions(config backup.Check, last backup.Status, all []backup.Snapshot
 	return []string{"--read-data-subset", fmt.Sprintf("%d/%d", nextPart, parts)}
 }
 
-// estimateSize estimates the size of a repository as that of each owner's oldest backup, plus what the later ones have added. all must be sorted newest
-// first. Asking restic would take nearly as long as the check itself.
+// estimateSize estimates the size of a repository as that of each owner's largest backup, plus what the other backups have added. Asking restic would
+// take nearly as long as the check itself.
 func estimateSize(all []backup.Snapshot) (size int64) {
+	all = slices.SortedFunc(slices.Values(all), func(a, b backup.Snapshot) int { return cmp.Or(cmp.Compare(b.Size, a.Size), a.Time.Compare(b.Time)) })
 	isCounted := map[string]bool{}
-	for _, s := range slices.Backward(all) {
+	for _, s := range all {
 		if isCounted[s.Owner] {
 			size += s.Added
 		} else {
@@ -101,8 +103,8 @@ func (p *Process) checkRepository(ctx context.Context, options []string) error {
 	began := p.Clock.Now().UTC()
 	arguments := append([]string{"check", "--quiet"}, options...)
 	_, outcome := p.restic(ctx, append(arguments, "--no-lock")...)
-	// Without a lock, the packs that another client prunes meanwhile look lost. So a failure counts only if it repeats under the lock.
-	if outcome != nil && ctx.Err() == nil {
+	// Without a lock, the packs that another client prunes meanwhile look lost. So a new failure counts only if it repeats under the lock.
+	if outcome != nil && ctx.Err() == nil && p.lastCheckError(ctx) == nil {
 		_, outcome = p.restic(ctx, arguments...)
 	}
 	if ctx.Err() != nil || exitedWith(outcome, ExitLocked) {

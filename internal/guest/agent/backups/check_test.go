@@ -29,8 +29,8 @@ func TestWhenACheckIsDue(t *testing.T) {
 
 func TestWhatACheckReads(t *testing.T) {
 	usual := backup.Check{Percent: 5, ReadsAllUpTo: 100}
-	small := []backup.Snapshot{{Owner: "a", Size: 60, Added: 5}, {Owner: "b", Size: 30, Added: 30}, {Owner: "a", Size: 60, Added: 60}}
-	large := []backup.Snapshot{{Owner: "a", Size: 101, Added: 1}} // the backup that has added its data has expired
+	small := []backup.Snapshot{{Owner: "a", Size: 55, Added: 5}, {Owner: "b", Size: 30, Added: 30}, {Owner: "a", Size: 60, Added: 60}}
+	large := []backup.Snapshot{{Owner: "a", Size: 101, Added: 1}, {Owner: "a", Size: 10, Added: 10}} // the backup that has added its data has expired
 	for name, c := range map[string]struct {
 		config  backup.Check
 		last    backup.Status

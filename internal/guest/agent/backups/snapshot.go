@@ -74,7 +74,7 @@ func parseSnapshots(text []byte) (all []backup.Snapshot, err error) {
 		return nil, err
 	}
 	for n, entry := range entries {
-		if moment := entry.tagTime(momentTag); !moment.IsZero() {
+		if moment := entry.tagTime(momentTag); !moment.IsZero() && moment.Before(entry.Time) { // otherwise the user has set an earlier time with restic
 			entries[n].Time = moment.In(entry.Time.Location()) // the retention policy needs the agent's time zone
 		}
 	}

@@ -58,7 +58,7 @@ func TestADatabaseInAFolderIsNotOfferedAsAFolder(t *testing.T) {
 	s := NewShop(t)
 	s.Write("compose.yaml", "services: {db: {image: postgres:17, volumes: [/srv/db:/var/lib/postgresql/data]}}")
 	refusal := s.Plan(BackedUp(s.Config)).Diagnostics
-	Says(t, refusal, "Change refused", `adopt_folders = ["/srv/db"]`, "with a database")
+	Says(t, refusal, "Change refused", `adopt_folders = ["/srv/db"]`, `adopt_folders = ["/srv"]`, "with a database")
 	Omits(t, refusal, ` folders = [`)
 }
 
@@ -85,4 +85,24 @@ func TestAnUndecidedFolderBlocksNoRecoveryBackupOrDestroy(t *testing.T) {
 		}
 		h.MustNot("destroy", h.Destroy())
 	})
+}
+
+func TestRestoreDoesNotExemptANewStackFromTheDecision(t *testing.T) {
+	t.Parallel()
+	s := NewShop(t)
+	s.RunningOffsite(backuptest.NewRepository())
+	s.Write("compose.yaml", "services: {wiki: {image: registry.example.net/web:1.0.0, restart: always, volumes: [/srv/wiki:/wiki]}}")
+	Says(t, s.Apply(BackedUp(s.Config, "restore", "latest")), "Change refused", `folders = ["/srv/wiki"]`)
+}
+
+func TestTheChoicesCoverFilesAndTheWholeServer(t *testing.T) {
+	t.Parallel()
+	s := NewShop(t)
+	s.Write("compose.yaml", "services: {a: {image: registry.example.net/web:1.0.0, volumes: [/srv/a/wiki.js:/wiki, /:/host]}}")
+	refusal := s.Plan(BackedUp(s.Config)).Diagnostics
+	Says(t, refusal, "Change refused", `adopt_folders = ["/srv/a/wiki.js"]`, ` folders = ["/srv/a"]`, `exclude = ["/"]`)
+	Omits(t, refusal, `folders = ["/"]`)
+
+	Says(t, s.Plan(BackedUp(s.Config, "exclude", []any{"/"})).Diagnostics, "Change refused", `exclude = ["/srv/a/wiki.js"]`)
+	s.MustNot("plan", s.Plan(BackedUp(s.Config, "exclude", []any{"/", "/srv/a/wiki.js"})).Diagnostics)
 }
