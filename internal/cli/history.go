@@ -149,7 +149,8 @@ func (s server) readHistory(ctx context.Context, name string) (history workloadH
 		}
 	}
 
-	switch history.backups, err = s.backupsOf(ctx, history.owner, history.replicas); {
+	history.backups, err = s.backupsOf(ctx, history.owner, history.replicas)
+	switch {
 	case err == nil:
 		var snapshots []backup.Snapshot
 		snapshots, history.backupsErr = history.backups.List()

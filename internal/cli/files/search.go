@@ -121,9 +121,11 @@ func (all Backups) search(ctx context.Context, l backup.Layout, name string) (li
 	lists, ctx := errgroup.WithContext(ctx)
 	lists.SetLimit(parallelLists)
 	for n, s := range snapshots {
-		if matches[n] = found[s.ID]; !isComplete || matches[n].isInexact() {
+		matches[n] = found[s.ID]
+		if !isComplete || matches[n].isInexact() {
 			lists.Go(func() (err error) {
-				if matches[n], err = all.readMatch(ctx, s.ID, candidates); err != nil {
+				matches[n], err = all.readMatch(ctx, s.ID, candidates)
+				if err != nil {
 					return fmt.Errorf("could not read %s in backup %s: %w", Quote(name), s.ID, err)
 				}
 				return nil

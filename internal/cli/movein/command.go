@@ -47,7 +47,8 @@ func run(cmd *cobra.Command, arguments, envFiles []string) error {
 	}
 
 	for n, file := range envFiles {
-		if envFiles[n] = absolute(root, file); !isFile(envFiles[n]) {
+		envFiles[n] = absolute(root, file)
+		if !isFile(envFiles[n]) {
 			return fmt.Errorf("--env-file is %q, but there is no such file", file)
 		}
 	}

@@ -231,7 +231,7 @@ func TestOfficialSiteReturnsToABackupAndOutlivesAllItsNodes(t *testing.T) {
 		s.agentSays("now")
 		s.change("restore = var.restore }", `restore = var.restore, drill_every = "30d" }`)
 		s.appliesWith(changedPasswords)
-		says(t, s.run.applies(s.example), "Drill passed")
+		outputHas(t, s.run.applies(s.example), "Drill passed", "The checksums of PostgreSQL in pg-db are correct")
 	})
 }
 
