@@ -103,13 +103,14 @@ func isSameTime(a, b time.Time) bool {
 }
 
 func (f fileVersion) sizeOrKind() string {
-	switch {
-	case f.Kind == files.File:
+	switch f.Kind {
+	case files.File:
 		return humanize.IBytes(uint64(f.Size))
-	case f.Kind == files.Link:
+	case files.Link:
 		return "link to " + files.Quote(f.LinkTarget)
+	default:
+		return string(f.Kind)
 	}
-	return string(f.Kind)
 }
 
 func (h pathHistory) print(out io.Writer) error {

@@ -57,7 +57,10 @@ var tables = []table{
 	{path: "internal/guest/agent/dockerapi/list_test.go", rules: []string{"list.go rank chooseInstances carryOver", "container.go isWorkload isHidden"}},
 
 	// Which folders `homelabops init` takes along.
-	{path: "internal/cli/movein/decision_test.go", rules: []string{"decision.go"}},
+	{
+		path: "internal/cli/movein/decision_test.go", rules: []string{"decision.go"},
+		excuses: map[string]string{`isOverview: !reader.ReadOnly is false`: "it only saves time, because a writable mount contains itself"},
+	},
 
 	// Whether a database has found its data.
 	{

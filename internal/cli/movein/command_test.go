@@ -123,7 +123,8 @@ var homes = map[string]struct {
 	"the option --env-file": {
 		files{
 			"option.env": "DATA=/tank\nNAME=shared", "a/compose.yaml": service(`volumes: ["${DATA:?}/${NAME}:/config"]`),
-			"b/compose.yaml": service(`volumes: ["${DATA:?}/${NAME}:/config"]`), "b/.env": "NAME=own", "c/compose.yaml": service(`volumes: ["${OTHER}:/config"]`),
+			"b/compose.yaml": service(`volumes: ["${DATA:?}/${NAME}:/config"]`), "b/.env": "NAME=own",
+			"c/compose.yaml": service(`volumes: ["${OTHER}:/config"]`),
 		},
 		[]string{
 			`env_files = ["/HOME/option.env"] adopt_folders = ["/tank/shared"]`, `"/HOME/option.env", "/HOME/b/.env"`, `adopt_folders = ["/tank/own"]`,

@@ -40,9 +40,7 @@ func decide(mnt mountInfo, all []mountInfo) decision {
 		return decision{action: pathUnknown}
 	}
 
-	if !isOverview(mnt, all) {
-		all = withoutOverviews(all)
-	}
+	all = slices.DeleteFunc(slices.Clone(all), func(other mountInfo) bool { return isOverview(other, all) })
 	top := outermost(mnt, all)
 	group := slices.DeleteFunc(slices.Clone(all), func(other mountInfo) bool { return !contains(top, other) })
 	isWritten := slices.ContainsFunc(group, func(other mountInfo) bool { return !other.ReadOnly && overlap(mnt, other) })
@@ -98,10 +96,6 @@ func isOverview(reader mountInfo, all []mountInfo) (is bool) {
 		}
 	}
 	return is
-}
-
-func withoutOverviews(all []mountInfo) []mountInfo {
-	return slices.DeleteFunc(slices.Clone(all), func(mnt mountInfo) bool { return isOverview(mnt, all) })
 }
 
 // movedOutOf returns the stacks whose data moves out of a folder that reader mounts, so that the reader will see outdated files.

@@ -73,6 +73,7 @@ func TestWhatBecomesOfTheFirstMount(t *testing.T) {
 		"a ./x.db file small":                      "copied",
 		"a ./x.db file":                            "stays it is no folder",
 		"a ./x.db file small, b ../a/x.db file":    "stays stack b mounts /srv/a/x.db",
+		"a ./x file ro small, a ./data, a /srv ro": "copied",
 		"a ./c/x file ro small, a ./c":             "adopted /srv/a/c",
 		"a ./x file ro small, a ./data, b /srv ro": "copied",
 
@@ -95,6 +96,7 @@ func TestWhatBecomesOfTheFirstMount(t *testing.T) {
 		"a /x/db, b /x":              "stays stack b mounts /x",
 		"a /x/db, a /x, b /x ro":     "stays stack b mounts /x",
 		"a /x/films users, b /x ro":  "stays it seems to have your own files",
+		"a /x/db, a /x ro, b /y":     "stays it is in /x, which is mounted read-only",
 		"a /x/db database, a /x ro":  "adopted /x/db",
 		"a /x/own, a /x ro, b /x/db": "adopted /x/own",
 		"a /x ro, b /x/db":           "stays stack b mounts /x/db",
@@ -113,6 +115,7 @@ func TestWhoseDataTheFirstMountNoLongerSees(t *testing.T) {
 	for uses, want := range map[string]string{
 		"b /x ro, a /x/db, c /x/c, d /y": "a c",
 		"b /srv ro, a ./data":            "a",
+		"a /x, a /x/db":                  "",
 		"b /x, a /x/db":                  "",
 		"b /x ro, a /x":                  "",
 		"b /x ro, a /x/db empty":         "",

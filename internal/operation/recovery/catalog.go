@@ -95,7 +95,8 @@ func (c catalog) latest(localOrigin string) (backup.Snapshot, error) {
 	case newest.Unverified:
 		reason = fmt.Sprintf("the newest backup of %q has lost the tag that shows that it is complete. ", newest.Owner)
 	// The choice is clear. origins[1][0] is the newest backup of any other origin.
-	case len(origins) == 1, newest.RecoveredAt.After(origins[1][0].Time), newest.Origin == localOrigin && newest.Time.Sub(origins[1][0].Time) >= soleOriginPeriod:
+	case len(origins) == 1, newest.RecoveredAt.After(origins[1][0].Time),
+		newest.Origin == localOrigin && newest.Time.Sub(origins[1][0].Time) >= soleOriginPeriod:
 		return newest, nil
 	}
 

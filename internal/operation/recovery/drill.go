@@ -154,8 +154,8 @@ func (j *Job) runDrill(ctx context.Context) error {
 	return nil
 }
 
-// checkComplete returns an error if the backup lacks a volume, a folder or a tablespace that the group uses. The health checks would not reveal that, because most
-// software is healthy without its data.
+// checkComplete returns an error if the backup lacks a volume, a folder or a tablespace that the group uses. The health checks would not reveal that,
+// because most software is healthy without its data.
 func (j *Job) checkComplete(opened *openedBackup) error {
 	if outside := j.agents.Statuses()[j.owner()].Tablespaces; len(outside) > 0 { // the copy of an upstream would find them on its root disk
 		return fmt.Errorf("%s lacks the data of PostgreSQL in %s", opened, strings.Join(outside, ", "))

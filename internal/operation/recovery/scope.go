@@ -164,7 +164,8 @@ func (j *Job) exclusionProblems(ctx context.Context) (all []inventory.Problem, e
 			all = append(all, inventory.Refusal("%s is in both backup.folders and backup.exclude. Remove it from one of them", entry))
 		case why == "":
 		case recovers || slices.Contains(j.PriorPolicy.Exclude, entry):
-			all = append(all, inventory.Warning("Exclusion has no effect", "backup.exclude has %q, but it has no such volume or folder. Remove that entry", entry))
+			all = append(all, inventory.Warning("Exclusion has no effect",
+				"backup.exclude has %q, but it has no such volume or folder. Remove that entry", entry))
 		default:
 			all = append(all, inventory.Refusal("%s", why))
 		}

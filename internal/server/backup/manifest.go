@@ -180,7 +180,7 @@ func (m Manifest) For(owner string, upstreams map[string]string) Manifest {
 type Snapshot struct {
 	ID       string            `json:"id"` // restic's short ID
 	Owner    string            `json:"owner"`
-	Origin   string            `json:"origin"`         // a hash of the server and the project; empty if the user has changed the snapshot's host or removed its tags
+	Origin   string            `json:"origin"`         // a hash of the server and the project; empty if the user has changed its host or removed its tags
 	Time     time.Time         `json:"time"`           // the moment of its data; for a backup of release 025ea623 or earlier, the start of its upload
 	Size     int64             `json:"size"`           // total size of its files, in bytes
 	Logs     int64             `json:"logs,omitempty"` // the part of Size that is a database's write-ahead logs

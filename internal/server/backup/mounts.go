@@ -92,11 +92,7 @@ func (l Layout) MountOf(name string) (DataMount, bool) {
 // StoredPaths returns each path at which a backup may store a path of the instance, relative to the owner's folder in that backup. There are several,
 // because backup.folders may have listed any folder above it. A single backup has at most one of them.
 func (l Layout) StoredPaths(name string) (all []string) {
-	m, isMounted := l.MountOf(name)
-	if !isMounted {
-		return nil
-	}
-
+	m, _ := l.MountOf(name) // the root disk has neither a volume nor a folder
 	inside := path.Join(m.Subpath, strings.TrimPrefix(name, strings.TrimSuffix(m.Path, "/")))
 	for _, volume := range []string{m.Volume, m.Seed} {
 		if volume != "" {

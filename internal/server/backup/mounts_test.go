@@ -41,7 +41,8 @@ func TestWhereABackupStoresAPathOfAnInstance(t *testing.T) {
 
 func TestAPathHasOnlyTheStoredPathsOfItsMount(t *testing.T) {
 	l := Layout{Mounts: []DataMount{{Path: "/data", Volume: "db-0-data", Seed: "db-data"}, {Path: "/plain", Volume: "v"}, {Path: "/x", Folder: "/srv/x"}}}
-	for name, want := range map[string]int{"/data/a": 2, "/plain/a": 1, "/x/a": 3, "/etc": 0} {
+	l.Mounts = append(l.Mounts, DataMount{Path: "/z", Folder: "nas:/photos"})
+	for name, want := range map[string]int{"/z/a": 3, "/data/a": 2, "/plain/a": 1, "/x/a": 3, "/etc": 0} {
 		if got := l.StoredPaths(name); len(got) != want {
 			t.Errorf("%s: got %q, want %d paths", name, got, want)
 		}

@@ -55,8 +55,8 @@ func (s *Store) tagMove(ctx context.Context, v Stored, value string) error {
 	return s.setTags(ctx, s.at(v.Location), v.Pool, v.Name, map[string]string{app.KeyMove: value})
 }
 
-// SetAside keeps a volume, such as a shadow, for the user to inspect. It detaches and renames the volume and removes the provider's tags, so that the volume no longer
-// belongs to any App or stack. why is the explanation in the warning to the user.
+// SetAside keeps a volume, such as a shadow, for the user to inspect. It detaches and renames the volume and removes the provider's tags, so that
+// the volume no longer belongs to any App or stack. why is the explanation in the warning to the user.
 func (s *Store) SetAside(ctx context.Context, v Stored, why string) error {
 	name := s.timestampedName("old-" + v.Name)
 	if _, err := s.detachFromAll(ctx, v.Location, v.Name); err != nil {

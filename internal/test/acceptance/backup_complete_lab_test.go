@@ -138,7 +138,8 @@ func TestOfficialDrillReadsAllPagesOfPostgreSQL(t *testing.T) {
 	s.inside("pg", "install -d -o postgres /outside; "+psql("create tablespace outside location '/outside'")+"; "+
 		psql("create table far tablespace outside as select 1")+"; "+psql("checkpoint"))
 	s.backUp()
-	outputHas(t, run.fails(config), "database postgres: rows: invalid page in block 1", "Backup lacks a part of a database", "lacks the data of PostgreSQL in /outside")
+	outputHas(t, run.fails(config), "database postgres: rows: invalid page in block 1", "Backup lacks a part of a database",
+		"lacks the data of PostgreSQL in /outside")
 	s.isTidy()
 
 	s.inside("ledger-db", psql("vacuum full rows")) // from the pages in memory
