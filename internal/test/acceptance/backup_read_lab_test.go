@@ -69,10 +69,13 @@ services: {web: {image: "example/service:1", restart: always, volumes: [data:/da
 	s.prints("shop-web", "cd /data; "+sumsOfFiles, want)
 
 	t.Log("a folder that is damaged in the repository fails the copy")
-	tree := partOf(t, s.shows(theAgent, "backup restic cat tree "+first+":/backup/shop/shop-data"), `"name":"d\\.*?"subtree":"(\w+)"`)
+	earlier := partOf(t, u.types(0, "homelabops backup shop"), `Backup (\w+) of`)
+	s.inside("shop-web", "touch /data/new /data/inner/new /cache/new") // the next backup shares only the folders further down
+	s.backUp()
+	tree := partOf(t, s.shows(theAgent, "backup restic cat tree "+earlier+":/backup/shop/shop-data"), `"name":"d\\.*?"subtree":"(\w+)"`)
 	pack := partOf(t, s.shows(theAgent, "backup restic find --show-pack-id --tree "+tree), `pack (\w{64})`)
 	mustShell(t, "rm "+repository+"/data/*/"+pack)
-	s.inside(theAgent, "find /var /root -name "+pack+" -delete 2>/dev/null; true") // from restic's cache
+	s.inside(theAgent, "rm -f $(find / -xdev -name "+pack+")") // from restic's cache
 	u.types(1, "homelabops cp --backup latest shop:/data damaged", "could not list the folder")
 }
 
