@@ -144,42 +144,6 @@ func (c *Client) SizeOfFiles(ctx context.Context, t FileTree, folder string) (si
 	return size, err
 }
 
-// maxSearchedEntries is the number of entries after which FindLaterFile reads no further folders.
-const maxSearchedEntries = 2000
-
-// FindLaterFile searches a folder, breadth first, for a file that was modified after the given time. A subfolder that can't be read is treated like a
-// file. The result is a path that starts with "/" and is relative to folder, or "" if nothing was found.
-func (c *Client) FindLaterFile(ctx context.Context, t FileTree, folder string, after time.Time) (found string, err error) {
-	type entry struct {
-		name string
-		info fs.FileInfo
-	}
-	err = c.withTree(ctx, t, func(client *sftp.Client) error {
-		top, err := client.Lstat(folder)
-		if err != nil {
-			return err
-		}
-
-		queue := []entry{{"/", top}}
-		for n := 0; n < len(queue); n++ {
-			current, isLeaf := queue[n], !queue[n].info.IsDir()
-			if !isLeaf && len(queue) < maxSearchedEntries {
-				children, err := client.ReadDir(path.Join(folder, current.name))
-				isLeaf = err != nil
-				for _, info := range children {
-					queue = append(queue, entry{path.Join(current.name, info.Name()), info})
-				}
-			}
-			if isLeaf && current.info.ModTime().After(after) {
-				found = current.name
-				return nil
-			}
-		}
-		return nil
-	})
-	return found, err
-}
-
 // CopyFileToVolume copies the file name, of any size, to the path target in a custom volume, with its owner and mode. A missing file is not an error.
 func (c *Client) CopyFileToVolume(ctx context.Context, from FileTree, name, pool, volume, target string) error {
 	// The files in a volume may have the user and group IDs of the host. shift translates them back to the IDs that a container sees.

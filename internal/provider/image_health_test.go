@@ -148,37 +148,6 @@ func TestPlanWarnsOnlyOfNewInstancesWithoutACheck(t *testing.T) {
 	w.Machine().MustApply(Nas(Values{"image": "work:checked:bad"}))
 }
 
-func TestPlanWarnsAboutVolumesOfTheImage(t *testing.T) {
-	t.Parallel()
-	const title, data = "Data is not on a volume", "/var/lib/postgresql/data"
-	w := newContainerWorld(t, currentIncus)
-	w.Incus.AddContainerImage(WorkRegistry, "db:17", app.ImageConfig{Volumes: []string{data}})
-	image := Values{"image": "work:db:17"}
-	Warns(t, w.Machine().Plan(Nas(image)).Diagnostics, title, data)
-	for name, c := range map[string]struct {
-		change Values
-		warned bool
-	}{
-		"no volume":      {Values{}, true},
-		"volume below":   {storing(data + "/base"), true},
-		"similar path":   {storing("/var/lib/postgres"), true},
-		"volume":         {storing(data), false},
-		"volume above":   {storing("/var/lib"), false},
-		"tmpfs":          {Values{"devices": Values{"t": Values{"type": "disk", "source": "tmpfs:", "path": data}}}, false},
-		"type with data": {Values{"type": "postgres", "volumes": Values{"data": Values{"path": "/pg"}}, "params": Values{"data_path": "/pg/data"}}, false},
-	} {
-		config := containerApp(image, c.change)
-		if config["type"] == "postgres" {
-			config["secrets_wo"], config["secrets_wo_version"] = Values{"superuser": "secret"}, 1
-		}
-		diagnostics := w.App().Plan(config).Diagnostics
-		w.MustNot(name, diagnostics)
-		if said := Texts(diagnostics); strings.Contains(said, title) != c.warned {
-			t.Errorf("%s: the plan says %q", name, said)
-		}
-	}
-}
-
 func TestOldInstanceIsDrainedOnThePortsOfItsImage(t *testing.T) {
 	t.Parallel()
 	w := newCheckedImages(t)

@@ -88,7 +88,7 @@ func TestImportOfAnUnmanagedInstanceGivesAnEmptyPlan(t *testing.T) {
 	}
 }
 
-func TestImportedInstanceIsNotReplacedBeforeItsFirstUpdate(t *testing.T) {
+func TestImportedInstanceIsNotReplacedForAMismatch(t *testing.T) {
 	t.Parallel()
 	w := NewWorld(t)
 	w.CreateUnmanaged(unmanaged(incus.InstancePut{Config: map[string]string{"environment.TZ": "UTC"}}))
@@ -187,7 +187,7 @@ func TestImportedInstanceIsNotReplacedForItsType(t *testing.T) {
 	w.CreateUnmanaged(unmanaged(incus.InstancePut{}))
 	r := w.Machine()
 	w.MustNot("import", r.ImportBy("nas", nil))
-	Says(t, r.Plan(Nas(Values{"type": "virtual-machine"})).Diagnostics, "Change refused", "name and type can't be changed yet", "Nothing was changed")
+	Says(t, r.Plan(Nas(Values{"type": "virtual-machine"})).Diagnostics, "Change refused", "another name or type would delete its root disk", "Nothing was changed")
 	if c := r.Plan(Nas(Values{"type": "container"})); HasError(c.Diagnostics) || c.Replace {
 		t.Errorf("with its current type: forces a new resource: %t, %s", c.Replace, Texts(c.Diagnostics))
 	}
@@ -205,7 +205,7 @@ func TestImportedInstanceWithAVolumeIsExclusive(t *testing.T) {
 	r.MustApply(config)
 	config["image"] = "web/1.1.0"
 	Says(t, r.Plan(config).Diagnostics, "Change refused", "volume db (device db)", "allow_downtime")
-	config["rollout"] = Values{"allow_downtime": true}
+	config["rollout"] = Values{"allow_downtime": true, "discard": []any{"/"}}
 	c := r.Plan(config)
 	w.MustNot("plan", c.Diagnostics)
 	c.Expect(t, "rollout_plan.strategy", "recreate")

@@ -2,7 +2,6 @@ package provider_test
 
 import (
 	"maps"
-	"strings"
 	"testing"
 
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
@@ -81,21 +80,6 @@ func TestPostgresWithoutAStoredVersionPlansNoChange(t *testing.T) {
 	r.MustApply(postgresAt("pg17-bookworm"))
 	r.Expect("rollout_plan.change", "patch")
 	r.MustBeSettled(postgresAt("pg17-bookworm"))
-}
-
-func TestPlanNamesAChangeOfTheCLibrary(t *testing.T) {
-	t.Parallel()
-	w := newPostgresWorld(t, "17.6")
-	r := w.App()
-	r.MustApply(postgresAt("17.6"))
-	Warns(t, r.Plan(postgresAt("17.6-alpine")).Diagnostics, "Version change", "17.6 → 17.6-alpine", "C library", "REINDEX")
-	pinned := postgresAt("17.6-alpine")
-	pinned["version"] = "17.6"
-	Warns(t, r.Plan(pinned).Diagnostics, "Version change", "C library")
-	Warns(t, r.Plan(postgresAt("alpine")).Diagnostics, "Version change", `App "db": the `, "C library")
-	if said := Texts(r.Plan(postgresAt("17.7")).Diagnostics); strings.Contains(said, "C library") {
-		t.Errorf("the distribution stays, but the plan says:\n%s", said)
-	}
 }
 
 // withNull returns a state in which an attribute is null.

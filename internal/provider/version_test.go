@@ -141,3 +141,6 @@ func TestPlanWarnsIfOnlyTheImageHasTheVersion(t *testing.T) {
 		t.Errorf("the plan warns although version is set: %s", said)
 	}
 }
+
+// ReplicatedFolders implements renderer.Clustered.
+func (quorumType) ReplicatedFolders(renderer.App) []string { return []string{"/var/lib/etcd"} }

@@ -32,6 +32,9 @@ type Clustered interface {
 	Leave(ctx context.Context, c Cluster) error
 	// Order returns the replicas in the order in which they should be replaced, the leader last.
 	Order(ctx context.Context, c Cluster, keys []string) ([]string, error)
+	// ReplicatedFolders returns the folders that a new member fills by itself. Each member starts with new volumes, so the engine refuses an
+	// update that would delete a volume elsewhere.
+	ReplicatedFolders(a App) []string
 }
 
 // SkewChecker is a Clustered type whose version must be compatible with other Apps in its cluster.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 
 	"github.com/dustin/go-humanize"
 
@@ -65,4 +66,18 @@ func (v Volume) Grows(have string) (bool, error) {
 		return false, fmt.Errorf("its size would change from %s to %s: %w", have, v.Size, ErrShrinks)
 	}
 	return want > now, nil
+}
+
+// UnreplicatedVolumes returns the volumes that each member of a cluster has for itself, and whose data a new member doesn't get.
+func (a App) UnreplicatedVolumes(kind Renderer) []Volume {
+	cluster, isCluster := kind.(Clustered)
+	if !isCluster {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(a.Volumes), func(v Volume) bool {
+		return v.Shared || v.Existing != "" || slices.ContainsFunc(cluster.ReplicatedFolders(a), func(folder string) bool {
+			containing, _ := a.VolumeAt(folder)
+			return containing.Name == v.Name || app.PathIsWithin(v.Path, folder)
+		})
+	})
 }

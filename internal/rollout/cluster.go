@@ -104,7 +104,7 @@ func (r *run) replaceMembers(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
+	return r.repairClusterIndexes(ctx)
 }
 
 // retireMembers removes the replicas that are no longer configured, one at a time.

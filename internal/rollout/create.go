@@ -55,6 +55,9 @@ func (r *run) prepareVolumes(ctx context.Context, rep *replica) error {
 		rep.volumes.Owner, rep.volumes.Open = r.containers.ConfiguredUser(rep.want.Spec), true
 		rep.volumes.UID, rep.volumes.GID = r.containers.User(rep.want.Spec)
 	}
+	if r.image.Config != nil {
+		rep.volumes.DeclaredFolders = r.image.Config.Volumes
+	}
 	return rep.volumes.Provide(ctx)
 }
 

@@ -58,7 +58,7 @@ func (r *run) awaitHealthy(ctx context.Context, rep *replica) error {
 		limits.MinHealthy = 0
 	}
 
-	passed, gateErr := r.healthGate().Pass(ctx, next, limits)
+	passed, gateErr := r.passGate(ctx, rep, limits)
 	if err := r.checkMounts(ctx, rep, gateErr); err != nil { // this also returns gateErr
 		return err
 	}
@@ -80,6 +80,31 @@ func (r *run) awaitHealthy(ctx context.Context, rep *replica) error {
 	rep.healthySince = passed.Since
 	rep.retried = passed.Exits > 0
 	return nil
+}
+
+// passGate runs the health checks of the gate. PostgreSQL repairs its indexes after its first passing check, before the Apps that wait for it start.
+func (r *run) passGate(ctx context.Context, rep *replica, limits gate.Limits) (gate.Passage, error) {
+	next := &rep.next
+	if !r.mayHaveWrongIndexes(rep) {
+		return r.healthGate().Pass(ctx, next, limits)
+	}
+
+	onPass, untilFirstPass := next.OnPass, limits
+	next.OnPass, untilFirstPass.MinHealthy = nil, 0
+	first, err := r.healthGate().Pass(ctx, next, untilFirstPass)
+	next.OnPass = onPass
+	began := r.Clock.Now()
+	if err == nil {
+		err = r.repairIndexes(ctx, rep)
+	}
+	if err != nil {
+		return first, err
+	}
+
+	limits.Deadline = r.Clock.Now().Add(max(limits.Deadline.Sub(began), limits.MinHealthy+r.want.Health.Interval)) // a rebuild may take long
+	passed, err := r.healthGate().Pass(ctx, next, limits)
+	passed.Exits += first.Exits
+	return passed, err
 }
 
 // servesEarly reports whether the new instance gets clients after its first passing check, and is monitored for min_healthy_time afterwards. This is

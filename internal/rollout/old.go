@@ -111,6 +111,9 @@ func (r *run) copyOld(ctx context.Context, rep *replica) error { return rep.volu
 // suspendOld frees the old instance's volumes and addresses for the new instance. It also resets the health deadline, because the preceding
 // steps can be slow.
 func (r *run) suspendOld(ctx context.Context, rep *replica) error {
+	if err := rep.volumes.TakeOverFolders(ctx, rep.Current.Name); err != nil {
+		return err
+	}
 	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout)
 	defer stop()
 	volumes := rep.point.SuspensionVolumes(rep.Current)

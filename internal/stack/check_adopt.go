@@ -212,6 +212,10 @@ func findModifiedFile(ctx context.Context, server *incus.Client, i *inventory.In
 	}
 
 	// The server's folders can be read only through an instance, so the instance also mounts the original folder, at app.AdoptedPath.
-	file, _ := server.FindLaterFile(ctx, incus.FileTree{Instance: i.Name}, app.AdoptedPath(m.Volume), time.Unix(seconds, 0))
-	return file
+	folder, isLater := app.AdoptedPath(m.Volume), func(e incus.Entry) bool { return e.ModTime().After(time.Unix(seconds, 0)) }
+	file, _ := server.SearchFolder(ctx, incus.FileTree{Instance: i.Name}, folder, isLater)
+	if file == folder { // a single file was adopted
+		return "/"
+	}
+	return strings.TrimPrefix(file, folder)
 }

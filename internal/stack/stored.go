@@ -6,6 +6,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // This file defines the JSON form in which a service's configuration is saved on its instances. The types mirror plan.DesiredState and the types in
@@ -104,6 +105,9 @@ type storedPolicy struct {
 
 	FollowsWork        bool `json:"-"`
 	DiscardsFailedData bool `json:"DiscardsFailedData,omitzero"`
+
+	HasSettleTime bool          `json:"-"`
+	Accepted      plan.Accepted `json:"-"`
 }
 
 type storedChecks struct {

@@ -207,6 +207,7 @@ variable "rollout" {
     settle_time      = optional(string)
     drain_timeout    = optional(string)
     allow_downtime   = optional(bool) # for a major upgrade of PostgreSQL
+    allow_reindex    = optional(bool) # for an image that sorts text differently
     keep_old_for     = optional(string)
   })
   default = {}

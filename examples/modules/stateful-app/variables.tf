@@ -135,6 +135,8 @@ variable "rollout" {
     healthy_deadline = optional(string)
     settle_time      = optional(string)
     drain_timeout    = optional(string)
+    early_clients    = optional(bool)
+    discard          = optional(list(string))
   })
   default = {}
 }

@@ -15,8 +15,6 @@ type Policy struct {
 	checkChange func(from, to Version) Compatibility
 	// parse replaces Parse, unless it is nil.
 	parse func(text string) (Version, error)
-	// imageCaution returns a caution about a change from one image to another, or "". It may be nil.
-	imageCaution func(from, to string) string
 }
 
 // semantic is semantic versioning (semver.org), the default. It allows all changes.

@@ -9,7 +9,7 @@ import (
 // the minor version (postgresql.org, "Versioning Policy"). Beta versions may have incompatible data formats.
 var PostgreSQL = &Policy{
 	majorLength: postgresMajor, minorLength: 99, majorNoun: "major version", preReleaseIsMajor: true,
-	checkChange: postgresStep, parse: parsePostgres, imageCaution: collationCaution,
+	checkChange: postgresStep, parse: parsePostgres,
 }
 
 // namedPostgres matches PostgreSQL's version in the tag of an image with an extension: "0.8.1-pg17", "pg17.6-ts2.22", "release_PG16_1.5.0".

@@ -1,7 +1,6 @@
 package version
 
 import (
-	"strings"
 	"testing"
 )
 
@@ -36,33 +35,5 @@ func TestPostgresVersionInTheTagOfAnExtension(t *testing.T) {
 	}
 	if change, _ := Classify(named["generic-stateful"], "0.8.1-pg17", "0.9.0-pg17"); change != Minor {
 		t.Errorf("for another App type, the change is %s, want the leading numbers to decide", change)
-	}
-}
-
-func TestChangeOfDistributionNamesTheCollation(t *testing.T) {
-	for _, one := range []struct{ from, to, want string }{
-		{"17.6", "17.6-alpine", "glibc and Alpine's musl (the image's default → alpine)"},
-		{"17.6-alpine3.22", "17.7-trixie", "musl (alpine3.22 → trixie)"},
-		{"17.6-bookworm", "17.6-trixie", "may change with the distribution (bookworm → trixie)"},
-		{"0.8.1-pg17", "0.8.1-pg17-trixie", "may change"},
-		{"17.6.0-debian-11-r4", "17.6.0-debian-12-r0", "debian-11 → debian-12"},
-		{"17.6-alpine", "17.5", "older than 17.6-alpine"},
-		{"17.6-alpine", "17.5", "Also, the C library"},
-		{"images:debian/bookworm", "images:debian/trixie", "bookworm → trixie"},
-		{"docker:postgres:latest", "docker:postgres:alpine", "musl"},
-		{"17.6", "17.7", ""},
-		{"17.6-alpine", "17.7-alpine", ""},
-		{"17.6.0-debian-12-r0", "17.7.0-debian-12-r3", ""},
-		{"docker:considered/postgres:17", "docker:postgres:17", ""},
-	} {
-		got := CheckStep(named["postgres"], one.from, one.to).WithImages(named["postgres"], one.from, one.to).Caution
-		if !strings.Contains(got, one.want) || (one.want == "" && got != "") {
-			t.Errorf("%s → %s says %q, want %q", one.from, one.to, got, one.want)
-		}
-	}
-	for appType, to := range map[string]string{"postgres": "18-alpine", "nginx": "17-alpine"} {
-		if got := CheckStep(named[appType], "17", to).WithImages(named[appType], "17", to).Caution; strings.Contains(got, "C library") {
-			t.Errorf("%s 17 → %s says %q", appType, to, got)
-		}
 	}
 }

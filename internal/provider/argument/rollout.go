@@ -2,6 +2,7 @@ package argument
 
 import (
 	"context"
+	gopath "path"
 	"time"
 
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
@@ -39,6 +40,11 @@ type rolloutModel struct {
 	Rehearse        types.Bool   `tfsdk:"rehearse"`
 	ClientWait      types.String `tfsdk:"client_wait"`
 	KeepFailedData  types.Bool   `tfsdk:"keep_failed_data"`
+
+	Discard      types.List `tfsdk:"discard"`
+	Unrestored   types.List `tfsdk:"unrestored"`
+	EarlyClients types.Bool `tfsdk:"early_clients"`
+	AllowReindex types.Bool `tfsdk:"allow_reindex"`
 }
 
 // RolloutAttribute returns the schema of the argument "rollout". max_parallel, drain_timeout and keep_old_for exist only for resources with replicas.
@@ -61,7 +67,8 @@ func RolloutAttribute(replicas bool) schema.Attribute {
 		},
 		"settle_time": schema.StringAttribute{
 			Optional: true, Validators: []validator.String{durationText{}},
-			MarkdownDescription: "How long to monitor a new instance after traffic switches. A failure causes a rollback." + defaults("5s"),
+			MarkdownDescription: "How long to monitor a new instance after traffic switches." + defaults("5s") +
+				" If you set it, a failure in that time [also rolls back the data](../guides/rollout-rules.md#after-clients-are-let-in).",
 		},
 		"client_wait": schema.StringAttribute{
 			Optional: true, Validators: []validator.String{durationText{}},
@@ -85,11 +92,31 @@ func RolloutAttribute(replicas bool) schema.Attribute {
 			MarkdownDescription: "Number of updates to another image whose [restore points](../guides/failed-updates.md#restore-points) are kept." +
 				defaults("1"),
 		},
+		"unrestored": schema.ListAttribute{
+			Optional: true, ElementType: types.StringType,
+			MarkdownDescription: "Places with a database that a new image may change although " +
+				"[a rollback doesn't restore them](../guides/failed-updates.md#a-database-outside-the-restore-point), as the plan names them.",
+		},
+		"early_clients": schema.BoolAttribute{
+			Optional: true,
+			MarkdownDescription: "[Let clients reach a new version](../guides/rollout-rules.md#let-clients-in-sooner) although a rollback could " +
+				"still remove their writes." + defaults("false"),
+		},
+		"discard": schema.ListAttribute{
+			Optional: true, ElementType: types.StringType,
+			MarkdownDescription: "Paths whose [contents an update may delete](../guides/apps.md#data-outside-volumes), " +
+				"or `/` for the root disk of an imported instance.",
+		},
 	}
 	if replicas {
 		attributes["keep_old_for"] = schema.StringAttribute{Optional: true, MarkdownDescription: "Retention of old data after a " +
 			"[PostgreSQL major upgrade](../guides/postgres.md#upgrade-to-a-new-major-version). " +
 			"Defaults to `168h`.", Validators: []validator.String{durationText{}}}
+		attributes["allow_reindex"] = schema.BoolAttribute{
+			Optional: true,
+			MarkdownDescription: "Let a PostgreSQL cluster move to an image that [sorts text differently](../guides/databases.md#text-indexes), " +
+				"and rebuild its indexes while it serves. Defaults to `false`.",
+		}
 		attributes["drain_timeout"] = DrainTimeoutAttribute()
 		attributes["max_parallel"] = schema.Int64Attribute{Optional: true, MarkdownDescription: "Replicas to update at once. Defaults to `1`, or to all for per-node Apps.", Validators: []validator.Int64{int64validator.AtLeast(1)}}
 	}
@@ -121,6 +148,11 @@ func (r *Reader) Rollout(ctx context.Context, object types.Object) plan.Policy {
 	policy.HealthyDeadline = r.Duration("rollout", block.HealthyDeadline, defaultHealthyDeadline)
 	policy.FollowsWork = block.HealthyDeadline.IsNull() || block.HealthyDeadline.IsUnknown()
 	policy.SettleTime = r.Duration("rollout", block.SettleTime, defaultSettleTime)
+	policy.HasSettleTime = !block.SettleTime.IsNull()
+	policy.Accepted = plan.Accepted{
+		Discard: r.discardedPaths(block.Discard), Unrestored: r.List("rollout", block.Unrestored),
+		EarlyClients: r.Bool("rollout", block.EarlyClients, false), Reindex: r.Bool("rollout", block.AllowReindex, false),
+	}
 	policy.DrainTimeout = r.Duration("rollout", block.DrainTimeout, defaultDrainTimeout)
 	policy.ClientWait = r.Duration("rollout", block.ClientWait, defaultClientWait)
 	policy.KeepOldFor = r.Duration("rollout", block.KeepOldFor, defaultKeepOldFor)
@@ -141,6 +173,17 @@ func (r *Reader) Rollout(ctx context.Context, object types.Object) plan.Policy {
 	return policy
 }
 
+// discardedPaths reads rollout.discard.
+func (r *Reader) discardedPaths(list types.List) (paths []string) {
+	for _, entry := range r.List("rollout", list) {
+		if !gopath.IsAbs(entry) && r.Known("rollout") {
+			r.Refuse(path.Root("rollout").AtName("discard"), "Invalid path", "%q in rollout.discard is not an absolute path in the instance.", entry)
+		}
+		paths = append(paths, gopath.Clean(entry))
+	}
+	return paths
+}
+
 // rolloutFields reads the "rollout" argument into a struct. Fields missing from the resource's schema are null.
 func (r *Reader) rolloutFields(ctx context.Context, at path.Path, object types.Object) (rolloutModel, bool) {
 	var block rolloutModel
@@ -148,7 +191,7 @@ func (r *Reader) rolloutFields(ctx context.Context, at path.Path, object types.O
 	values := object.Attributes()
 	for name, kind := range kinds {
 		if values[name] == nil {
-			values[name] = kind.ValueType(ctx) // it is null
+			values[name], _ = kind.ValueFromTerraform(ctx, tftypes.NewValue(kind.TerraformType(ctx), nil)) // can't fail for null
 		}
 	}
 

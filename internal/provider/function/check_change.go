@@ -58,7 +58,7 @@ func (f *CheckChange) Run(ctx context.Context, req function.RunRequest, resp *fu
 		return
 	}
 	change, _ := version.Classify(policy, from, to)
-	v := version.CheckStep(policy, from, to).WithImages(policy, from, to)
+	v := version.CheckStep(policy, from, to)
 	resp.Error = resp.Result.Set(ctx, verdict{
 		Change: string(change), Allowed: v.Allowed, Reason: part(v.Reason), WayOut: part(v.WayOut), Caution: part(v.Caution),
 	})

@@ -128,6 +128,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 	const withReplicaSettings = false
 	rollout := argument.RolloutAttribute(withReplicaSettings).(schema.SingleNestedAttribute)
 	delete(rollout.Attributes, "allow_downtime")
+	delete(rollout.Attributes, "discard") // a stack has a volume for each folder that an image declares, and is never imported from plain instances
 	rollout.Attributes["drain_timeout"] = argument.DrainTimeoutAttribute()
 
 	resp.Schema = schema.Schema{

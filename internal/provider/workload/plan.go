@@ -82,10 +82,10 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	r.hideSecrets(ctx, p.PriorDraft, p.Draft)
 	replaced := !p.IsNew() && p.Draft.replaces(p.PriorDraft)
 	switch {
-	case replaced && p.takeover.Pending:
-		resp.Diagnostics.Append(outcome.Refusal("Instance %q was imported and has not been updated since, so its name and type can't be changed yet. "+
-			"Restore the previous name and type, and apply an in-place update, such as a new description. Then try again. "+
-			"Alternatively, remove the instance from state with `terraform state rm`.\n\nNothing was changed.", p.PriorDraft.Want.App.Name))
+	case replaced && !p.Draft.Want.Rollout.Accepted.Discards("/") && p.hasImportedRootDisk(ctx):
+		resp.Diagnostics.Append(outcome.Refusal("Instance %q was imported, and another name or type would delete its root disk. "+
+			"Restore the previous name and type, or remove the instance from state with `terraform state rm`. "+
+			"To give up the root disk, set rollout = { discard = [\"/\"] }.\n\nNothing was changed.", p.PriorDraft.Want.App.Name))
 		return
 	case replaced:
 		if r.Connection.Known() {
@@ -316,10 +316,11 @@ func (p *Planning) refusal() string {
 	switch {
 	case p.Plan == nil:
 		return ""
-	case p.takeover.Pending && p.ReplacesInstance():
+	case p.takeover.Pending && p.ReplacesInstance() && !p.Draft.Want.Rollout.Accepted.Discards("/"):
 		state := p.State.Shared()
 		return fmt.Sprintf("it was imported, and the configuration does not match it: %s. This change would replace the instance and delete its root disk. "+
-			"Change the configuration to match the instance. With an `import` block, `terraform plan -generate-config-out=FILE` writes a matching configuration. To replace the instance anyway, first apply a change that updates it in place, such as a new description.",
+			"Change the configuration to match the instance. With an `import` block, `terraform plan -generate-config-out=FILE` writes a matching configuration. "+
+			"To give up the root disk, set rollout = { discard = [\"/\"] }.",
 			strings.Join(differences(first(p.PriorDraft.Render()), first(p.rendered), state.Image.ValueString(), p.Draft.Want.App.Image), ", "))
 	case p.Plan.Strategy == plan.Refused:
 		versions := ""

@@ -11,6 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
@@ -54,4 +55,13 @@ func (t Takeover) madeFrom(reference string, c *connection.Connection) bool {
 	}
 	parsed, err := version.ParseImage(reference)
 	return err == nil && parsed.Fingerprint != "" && strings.HasPrefix(t.Fingerprint, parsed.Fingerprint)
+}
+
+// hasImportedRootDisk reports whether the workload still runs the instance that was imported.
+func (p *Planning) hasImportedRootDisk(ctx context.Context) bool {
+	if p.takeover.Pending || !p.PriorDraft.Want.FixedName || !p.Connection.Known() {
+		return p.takeover.Pending
+	}
+	seen, err := p.Connection.Reader.Observe(ctx, p.PriorDraft.Want.App.Name, inventory.App{})
+	return err == nil && slices.ContainsFunc(seen.Instances(), (*inventory.Instance).IsImported) // after an error, the destroy can't begin either
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
@@ -48,7 +47,7 @@ func CheckInstances(ctx context.Context, c PlannedChange, img image.Image) []inv
 		if err := health.UnreadCheck(c.Kind, c.Want.App, img.Fingerprint, t.Current); err != nil && img.IsConfigUnread() {
 			all = append(all, inventory.Problem{Err: err})
 		}
-		all = append(all, mount.ImageWarnings(c.Kind.Type(), spec, c.Site.Profiles, img.Config)...)
+		all = append(all, c.rootDiskProblems(ctx, c.refreshed(t), img.Config)...)
 		all = append(all, container.NestingWarnings(c.Site, c.Want.App, spec, img.IsOCI)...)
 		if hidden := mount.Predict(spec, c.Site.Profiles, img.IsOCI); len(hidden) > 0 {
 			all = append(all, inventory.Problem{Err: mount.Join(hidden)})
@@ -75,9 +74,9 @@ func newVolumes(volumes []renderer.Volume, t plan.Task) []renderer.Volume {
 }
 
 // lostOverrideWarnings warns if an imported instance overrides the command, user or working directory of its image, and the configuration of its
-// replacement (next) doesn't. An instance counts as imported if it lacks app.KeyRun, the ID of the apply that created it.
+// replacement (next) doesn't.
 func lostOverrideWarnings(ctx context.Context, server Incus, replica *inventory.Replica, next renderer.Container) []inventory.Problem {
-	if replica == nil || replica.Active == nil || !replica.Active.IsContainerImage() || replica.Active.Config[app.KeyRun] != "" {
+	if replica == nil || replica.Active == nil || !replica.Active.IsContainerImage() || !replica.Active.IsImported() {
 		return nil
 	}
 

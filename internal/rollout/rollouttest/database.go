@@ -381,3 +381,6 @@ func (s *Sim) CheckDatabase(version string) {
 	}
 	s.Database.Check()
 }
+
+// ReplicatedFolders implements renderer.Clustered.
+func (*Database) ReplicatedFolders(renderer.App) []string { return []string{"/"} }

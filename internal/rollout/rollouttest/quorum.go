@@ -257,3 +257,6 @@ func (s *Sim) Clustered(replicas int) {
 func (s *Sim) Scaled(replicas int) {
 	s.Desired.Replicas.Count, s.Desired.App.Replicas = replicas, replicas
 }
+
+// ReplicatedFolders implements renderer.Clustered.
+func (*Quorum) ReplicatedFolders(renderer.App) []string { return []string{"/"} }

@@ -278,3 +278,6 @@ func Arrange(instances []*Instance) *Replica {
 	}
 	return r
 }
+
+// IsImported reports whether the instance was created outside the provider. Its root disk may then have data that no image can bring back.
+func (i *Instance) IsImported() bool { return i.FirstRun() == "" }

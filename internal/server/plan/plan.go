@@ -50,6 +50,8 @@ type Plan struct {
 
 	votesTwice bool // one node briefly has the votes of an old and a new member, and so enough of them to take the quorum with it
 
+	irreplaceable []renderer.Volume // see DesiredState.IrreplaceableVolumes
+
 	startsFirst bool         // see Request.StartsFirst
 	staying     app.Warnings // about the replicas that can't leave a drained node
 }
@@ -83,6 +85,7 @@ func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered m
 	p.votesTwice = class == app.QuorumMember && len(seen.Nodes) > 1 && len(seen.Replicas) > 1
 	p.floats = want.App.Floating != nil
 	p.startsFirst = want.StartsFirst()
+	p.irreplaceable = want.IrreplaceableVolumes(kind)
 	p.ReadsVersion = want.FollowTag && p.Versions == nil && !namesOneRelease(want.App.Image)
 	if _, seeds := kind.(renderer.Seeder); seeds && class.AllowsRolling() && p.RestorePoint != "" && seen.First() != nil {
 		p.planClusterRestore(kind, want, seen)
@@ -171,8 +174,11 @@ func (p *Plan) classify(want Request, exclusive []string) {
 		if repairsOnly { // the image stays, so its version needn't be known
 			p.Strategy, p.Reason = strategyOfClass(p.Class)
 		}
-		p.Caution = version.CheckStep(p.Versions, p.From, p.To).WithImages(p.Versions, before.Image, want.App.Image).Caution
+		p.Caution = version.CheckStep(p.Versions, p.From, p.To).Caution
 		if why := p.twoChanges(want); why != "" && p.Strategy != Refused && p.Strategy != MajorUpgrade { // a major upgrade is exempt: it may need new settings
+			p.Strategy, p.Reason = Refused, why
+		}
+		if why := p.whyLosesVolumes(want); why != "" && p.Strategy != Refused {
 			p.Strategy, p.Reason = Refused, why
 		}
 		if p.RestorePoint != "" && p.Class == app.ExclusiveHolder { // the version gets its own data, so no version rule applies

@@ -135,6 +135,22 @@ type Policy struct {
 
 	FollowsWork        bool // HealthyDeadline is a default, which signs of work may move; see package verdict
 	DiscardsFailedData bool // a rollback takes no restore point of what the new version has written
+
+	HasSettleTime bool // the user has set SettleTime, and so wants a rollback even after clients were let in
+	Accepted      Accepted
+}
+
+// Accepted lists the risks that the user has accepted. Without these settings, the provider avoids the risk or refuses the update.
+type Accepted struct {
+	Discard      []string // paths in an instance whose contents an update may delete
+	Unrestored   []string // places that may have a database although a rollback doesn't restore them
+	EarlyClients bool     // clients may reach a new version while a rollback could still remove their writes
+	Reindex      bool     // a PostgreSQL cluster may rebuild its indexes while it serves clients
+}
+
+// Discards reports whether an update may delete the contents of a folder. "/" stands for the root disk, and so includes no volume.
+func (a Accepted) Discards(folder string) bool {
+	return slices.ContainsFunc(a.Discard, func(at string) bool { return at == folder || (at != "/" && app.PathIsWithin(folder, at)) })
 }
 
 // Parallel returns how many replicas are replaced at a time. The default is 1, except that per-node replicas are all replaced at once.

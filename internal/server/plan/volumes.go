@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -113,4 +114,26 @@ func keysText(replicas []app.Replica) string {
 		keys = append(keys, r.Key)
 	}
 	return inventory.Joined(keys)
+}
+
+// IrreplaceableVolumes returns the volumes of a cluster's members whose data is neither replicated nor given up.
+func (s DesiredState) IrreplaceableVolumes(kind renderer.Renderer) []renderer.Volume {
+	return slices.DeleteFunc(s.App.UnreplicatedVolumes(kind), func(v renderer.Volume) bool { return s.Rollout.Accepted.Discards(path.Clean(v.Path)) })
+}
+
+// whyLosesVolumes returns the reason why the members of a cluster must not be replaced, or "" if they may. A repair and a return can't wait for the
+// user's decision, so they go ahead and leave the old volumes on the server.
+func (p *Plan) whyLosesVolumes(want Request) string {
+	if !p.Class.AllowsRolling() || p.RestorePoint != "" || p.repairsCluster(want.Expected) {
+		return ""
+	}
+
+	for _, v := range p.irreplaceable {
+		if slices.ContainsFunc(p.Tasks, func(t Task) bool { return t.Action == Replace && t.Current.Mounts[v.Name].Volume != "" }) {
+			return fmt.Sprintf("each new member starts with empty volumes, and the cluster doesn't replicate volume %[1]q (at %[2]s). "+
+				"For data that has to outlast updates, use a volume with shared = true and another name in its place; the present volumes then stay "+
+				"on the server. If an update may delete the data, or the volume is a tablespace, set rollout = { discard = [%[2]q] }", v.Name, v.Path)
+		}
+	}
+	return ""
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -91,9 +92,14 @@ func (s *Store) generationOf(i *inventory.Instance) []Volume {
 }
 
 // MarkUnneeded marks an instance's volumes as unneeded after the instance has left the App's cluster. If this apply is interrupted, a later apply
-// deletes them.
+// deletes them. A volume whose data no other member has is kept.
 func (s *Store) MarkUnneeded(ctx context.Context, i *inventory.Instance) error {
 	for _, v := range s.generationOf(i) {
+		if slices.Contains(s.irreplaceable, v.Want) && i.HasServed() {
+			s.Warn(Kept, "volume %s of %s is kept with its data, because the cluster doesn't replicate it. Copy what you need, and then delete it.",
+				v.Name, i.Name)
+			continue
+		}
 		if err := s.setPhase(ctx, s.on(i.Node), v.Pool, v.Name, app.Candidate); err != nil && !errors.Is(err, incus.ErrNotFound) {
 			return err
 		}

@@ -29,6 +29,8 @@ type Replica struct {
 	Owner         string              // "UID" or "UID:GID" that owns new volumes; empty for root
 	Open          bool                // make new root-owned volumes world-writable, because the software may not run as root
 	UID, GID      int                 // own the files that are copied into the volume of a stack
+
+	DeclaredFolders []string // the folders that the image declares as a VOLUME
 }
 
 // Volume is a custom volume of a replica.
@@ -247,7 +249,7 @@ func (s *Set) Fill(ctx context.Context, instance string, written renderer.Writte
 				return err
 			}
 		}
-		if v.Want.Common != nil && v.Want.Common.Empty {
+		if (v.Want.Common != nil && v.Want.Common.Empty) || s.takesOver(v) {
 			continue
 		}
 		err := s.here().FillStoragePoolVolume(ctx, v.Pool, v.Name, instance, written.Of(v.Want.Path), owner)

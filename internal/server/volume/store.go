@@ -76,6 +76,8 @@ type Store struct {
 	reforms bool // the new instances form a cluster beside the old one
 	rolls   bool // a new instance joins the cluster of the old one
 
+	irreplaceable []renderer.Volume // see plan.DesiredState.IrreplaceableVolumes
+
 	ofStack bool // the stack moves the volumes; see Transfer
 
 	adopted  map[volumeKey]string // volumes of an earlier cluster
@@ -92,6 +94,7 @@ func NewStore(env Env, at site.Site, kind renderer.Renderer, want plan.Request, 
 		Volumes: want.App.Volumes, FixedName: want.FixedName, PerGeneration: clustered,
 		DefaultPool: at.DefaultPool, Pools: at.Pools, KnownPools: at.KnownPools, CanCopyAhead: at.Server.HasExtension("custom_volume_sftp"),
 		forming: p.Forming && !p.ReplacesCluster(), reforms: p.ReplacesCluster(), rolls: p.Order == plan.Members, ofStack: want.App.IsService(),
+		irreplaceable: want.IrreplaceableVolumes(kind),
 	}
 }
 

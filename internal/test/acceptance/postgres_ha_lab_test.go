@@ -31,6 +31,7 @@ type database struct {
 	endpoint string // argument of the module
 	more     string // further lines of the module
 	downtime bool   // rollout.allow_downtime
+	reindex  bool   // rollout.allow_reindex
 }
 
 var databaseImages = []string{"etcd/bookworm", "etcd/trixie", "postgres/bookworm", "postgres/bookworm-security", "haproxy/bookworm", "haproxy/trixie"}
@@ -97,13 +98,15 @@ module "pg" {
   passwords   = { superuser = "super-6f1d", replication = "replication-6f1d", restapi = "restapi-6f1d" }
   volume_size = "4GiB"
   endpoint    = %s
-  rollout     = { min_healthy_time = "3s", healthy_deadline = "3m", settle_time = "2s", drain_timeout = "5s", allow_downtime = %t }
+  rollout     = {
+    min_healthy_time = "3s", healthy_deadline = "3m", settle_time = "2s", drain_timeout = "5s", allow_downtime = %t, allow_reindex = %t
+  }
   %s
 }
 
 output "instances" { value = module.pg.instances }
 output "writer"  { value = module.pg.writer }
-`, module, etcd, postgres, haproxy, versionOf(etcd), versionOf(postgres), versionOf(haproxy), d.endpoint, d.downtime, d.more)
+`, module, etcd, postgres, haproxy, versionOf(etcd), versionOf(postgres), versionOf(haproxy), d.endpoint, d.downtime, d.reindex, d.more)
 	if err := d.w.Write("main.tf", text); err != nil {
 		d.t.Fatal(err)
 	}

@@ -248,3 +248,6 @@ func (d *database) volumesWith(rows string) (count int) {
 	}
 	return count
 }
+
+// ReplicatedFolders implements renderer.Clustered.
+func (replicated) ReplicatedFolders(renderer.App) []string { return []string{"/"} }

@@ -3,6 +3,7 @@ package etcd
 import (
 	"cmp"
 	"context"
+	"path"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -63,4 +64,9 @@ func (v view) rank(peers []renderer.Peer, key string) int {
 		}
 	}
 	return worst
+}
+
+// ReplicatedFolders implements renderer.Clustered.
+func (Renderer) ReplicatedFolders(renderer.App) []string {
+	return []string{DataPath, path.Join(DataPath, "data")}
 }

@@ -188,3 +188,6 @@ type exitError struct {
 }
 
 func (e exitError) Error() string { return fmt.Sprintf("%s (exit code %d)", e.output, e.code) }
+
+// ReplicatedFolders implements renderer.Clustered.
+func (Renderer) ReplicatedFolders(renderer.App) []string { return []string{volumePath} }

@@ -188,3 +188,6 @@ func (ControlPlane) Order(ctx context.Context, c renderer.Cluster, keys []string
 	})
 	return keys, nil
 }
+
+// ReplicatedFolders implements renderer.Clustered.
+func (ControlPlane) ReplicatedFolders(renderer.App) []string { return nodeFolders }

@@ -191,3 +191,9 @@ func (w Worker) Leave(ctx context.Context, c renderer.Cluster) error {
 func (Worker) Order(_ context.Context, _ renderer.Cluster, keys []string) ([]string, error) {
 	return keys, nil
 }
+
+// ReplicatedFolders implements renderer.Clustered.
+func (Worker) ReplicatedFolders(renderer.App) []string { return nodeFolders }
+
+// nodeFolders has the state of a Kubernetes node, which a new node builds up again.
+var nodeFolders = []string{"/var/lib/containerd", "/var/lib/etcd", "/var/lib/kubelet", "/var/lib/rancher"}

@@ -206,3 +206,6 @@ func (r Renderer) Order(ctx context.Context, c renderer.Cluster, keys []string) 
 	slices.SortStableFunc(sorted, func(a, b string) int { return cmp.Compare(rank[a], rank[b]) })
 	return sorted, nil
 }
+
+// ReplicatedFolders implements renderer.Clustered.
+func (Renderer) ReplicatedFolders(a renderer.App) []string { return []string{dataDir(a)} }

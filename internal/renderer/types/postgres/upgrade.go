@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/collation"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
@@ -143,7 +144,7 @@ func (c *converter) convert(ctx context.Context, what, first string) error {
 		{c.owner, what, []string{first}},
 		{c.owner, "the preparation for an earlier build", []string{"unversion", unversionStatements}},
 		{c.owner, "pg_upgrade", []string{"upgrade"}},
-		{c.owner, "the rebuild of indexes and statistics", []string{"rebuild", rebuildStatements}},
+		{c.owner, "the rebuild of indexes and statistics", []string{"rebuild", collation.Statements + analyzeStatements}},
 		{c.root, "the cleanup of the copy", []string{"clean_up"}},
 	} {
 		began := time.Now()
@@ -155,8 +156,8 @@ func (c *converter) convert(ctx context.Context, what, first string) error {
 	return nil
 }
 
-//go:embed rebuild.sql
-var rebuildStatements string
+//go:embed analyze.sql
+var analyzeStatements string
 
 //go:embed unversion.sql
 var unversionStatements string

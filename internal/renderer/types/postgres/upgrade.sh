@@ -204,7 +204,7 @@ upgrade() {
 rebuild() {
 	new=$(collation_libraries)
 	control "$BIN" "$PGDATA" start
-	each_database "$1" -v "old=$OLD_COLLATIONS" -v "new=$new"
+	each_database "$1" -v "old=$OLD_COLLATIONS" -v "new=$new" -v rebuild=true
 	control "$BIN" "$PGDATA" stop
 }
 

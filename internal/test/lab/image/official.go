@@ -36,6 +36,9 @@ func Officials() []Recipe {
 		officialPrometheus("v3.5.1"),
 		officialPrometheus("v3.6.0").failing("/bin/prometheus", "opening storage failed: unsupported format"),
 		officialPostgres("15.14"),
+		officialPostgresOn("bookworm"),
+		officialPostgresOn("trixie"),
+		officialPostgresOn("alpine"),
 		officialPostgres("18.0"),
 		officialPostgres("18.1"),
 		officialPgvector("17.6"),
@@ -242,6 +245,22 @@ func officialPostgres(tag string) Recipe {
 		Programs: map[string]string{"/usr/local/bin/docker-entrypoint.sh": postgresEntrypoint},
 	}
 	return recipe.withLocale(localeArchive)
+}
+
+// officialPostgresOn is PostgreSQL 15 on the C library of a Debian release, which its PG_VERSION names as the official image does. The release
+// "alpine" imitates Alpine, whose C library sorts en_US.utf8 by bytes.
+func officialPostgresOn(release string) Recipe {
+	recipe := officialPostgres("15.14")
+	recipe.Version, recipe.Official.Tag = "15.14-"+release, "15.14-"+release
+	suffix := map[string]string{"bookworm": "-1.pgdg12+1", "trixie": "-1.pgdg13+1"}[release]
+	recipe.Official.Config.Env[slices.Index(recipe.Official.Config.Env, "PG_VERSION=15.14")] += suffix
+	switch release {
+	case "trixie":
+		recipe.Newer = map[string]string{"libc6": release, "libc-bin": release, "locales": release}
+	case "alpine":
+		recipe.LocaleArchive, recipe.Links["/usr/lib/locale/en_US.utf8"] = "/usr/lib/locale/unused", "C.utf8"
+	}
+	return recipe
 }
 
 // officialPgvector is like https://github.com/pgvector/pgvector/blob/master/Dockerfile.

@@ -10,7 +10,19 @@ func selfHosted() []Recipe {
 	for _, a := range applications {
 		recipes = append(recipes, a.recipe())
 	}
-	return append(recipes, shop())
+	return append(recipes, shop(), orders())
+}
+
+// orders stores each POST /rows in its volume. Release 3 accepts them although its first page answers 500, and release 4 crashes after the twentieth.
+func orders() Recipe {
+	recipe := application{
+		repository: "example/orders", tag: "1", next: "2", broken: "5", config: Config{Entrypoint: []string{"/run.sh"}}, volumes: []string{"/data"},
+		scripts: map[string]string{"/run.sh": "exec application -port 8080 -data /data -health /health -page"},
+	}.recipe()
+	recipe.Official.Config.ExposedPorts = map[string]struct{}{"8080/tcp": {}}
+	recipe.Official.Releases["3"] = []string{"RELEASE=3", "FAULT=page"}
+	recipe.Official.Releases["4"] = []string{"RELEASE=4", "FAULT=crash"}
+	return recipe
 }
 
 // shop is a web application without volumes, with two patch releases and one that doesn't start. It needs its database to start.

@@ -8,7 +8,10 @@
 //	GET /rows      all rows
 //	POST /rows     adds the body as a row
 //
-// If BROKEN is set, it overwrites its data, as a failed migration does. It imports only the standard library, because
+// If BROKEN is set, it overwrites its data, as a failed migration does. With FAULT=page, only its start page fails, and with FAULT=crash,
+// it exits after twenty rows.
+//
+// It imports only the standard library, because
 // it is compiled outside of the module.
 package main
 
@@ -24,6 +27,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -56,6 +60,9 @@ func run() error {
 	defer rows.Close()
 	mux, status := http.NewServeMux(), *healthy
 	pageStatus := http.StatusOK
+	if os.Getenv("FAULT") == "page" {
+		pageStatus = http.StatusInternalServerError
+	}
 	if os.Getenv("BROKEN") == "" {
 		handleRows(mux, rows)
 	} else {
@@ -84,13 +91,17 @@ func run() error {
 	case err := <-failed:
 		return err
 	case <-ctx.Done():
-		return server.Close()
+		return server.Shutdown(context.Background())
 	}
 }
 
 func handleRows(mux *http.ServeMux, rows *os.File) {
+	var count atomic.Int64
 	mux.HandleFunc("GET /rows", func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, rows.Name()) })
 	mux.HandleFunc("POST /rows", func(w http.ResponseWriter, r *http.Request) {
+		if count.Add(1) > 20 && os.Getenv("FAULT") == "crash" {
+			log.Fatal("Error: too many rows")
+		}
 		row, err := io.ReadAll(r.Body)
 		if err == nil {
 			_, err = rows.Write(append(row, '\n'))

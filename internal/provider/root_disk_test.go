@@ -1,0 +1,109 @@
+package provider_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
+)
+
+func discarding(paths ...any) Values {
+	return Values{"rollout": Values{"allow_downtime": true, "discard": paths}}
+}
+
+func TestUpdateDeletesNoDataInAVolumeOfTheImage(t *testing.T) {
+	t.Parallel()
+	const data = "/var/lib/db"
+	for name, c := range map[string]struct {
+		written   string
+		change    Values
+		isRefused bool
+	}{
+		"nothing was written":    {"", Values{}, false},
+		"written elsewhere":      {"/var/log/db", Values{}, false},
+		"no volume":              {data + "/rows", Values{}, true},
+		"a volume below":         {data + "/rows", storing(data + "/base"), true},
+		"a similar path":         {data + "/rows", storing("/var/lib/d"), true},
+		"a volume":               {data + "/rows", storing(data), false},
+		"a volume above":         {data + "/rows", storing("/var/lib"), false},
+		"given up":               {data + "/rows", discarding(data), false},
+		"its parent is given up": {data + "/rows", discarding("/var/lib/"), false},
+		"another is given up":    {data + "/rows", discarding("/var/log"), true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newContainerWorld(t, currentIncus)
+			w.Incus.AddContainerImage(WorkRegistry, "db:17", app.ImageConfig{Volumes: []string{data}})
+			image, r := Values{"image": "work:db:17", "replicas": 1}, w.App()
+			r.MustApply(containerApp(image))
+			if c.written != "" {
+				w.Appends(w.Incus.Names()[0], c.written, "one")
+			}
+
+			update := containerApp(image, Values{"environment": Values{"A": "1"}}, c.change, Values{"type": "generic-stateless"})
+			if c.isRefused {
+				Says(t, r.Plan(update).Diagnostics, "Change refused", "has data in "+data, c.written, `discard = ["`+data+`"]`)
+				return
+			}
+			r.MustApply(update)
+			if c.change["volumes"] != nil {
+				w.Sees(w.Incus.Names()[0], c.written, "one")
+			}
+		})
+	}
+}
+
+func TestImportedInstanceKeepsItsRootDiskAfterAnUpdateInPlace(t *testing.T) {
+	t.Parallel()
+	w := NewWorld(t)
+	w.CreateUnmanaged(unmanaged(incus.InstancePut{}))
+	r, limited := w.Machine(), Values{"limits": Values{"memory": "1GiB"}}
+	w.MustNot("import", r.ImportBy("nas", nil))
+	r.MustApply(Nas(limited))
+
+	for _, change := range []Values{{"config": Values{"security.nesting": "true"}}, {"image": "web/1.1.0"}, {"type": "virtual-machine"}} {
+		Says(t, r.Plan(Nas(limited, change)).Diagnostics, "Change refused", "was imported", "delete its root disk", `discard = ["/"]`)
+	}
+	r.MustApply(Nas(limited, Values{"image": "web/1.1.0"}, discarding("/")))
+	r.MustApply(Nas(limited)) // the new instance is from an image
+}
+
+func TestUpdateDeletesNoVolumeThatTheClusterDoesNotReplicate(t *testing.T) {
+	t.Parallel()
+	types, err := renderer.NewRegistry(quorumType{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct {
+		second    Values
+		discard   []any
+		isRefused bool
+	}{
+		"dumps":                  {Values{"path": "/dumps"}, nil, true},
+		"retain = false":         {Values{"path": "/dumps", "retain": false}, nil, true},
+		"only the root disk":     {Values{"path": "/dumps"}, []any{"/"}, true},
+		"given up":               {Values{"path": "/dumps"}, []any{"/dumps"}, false},
+		"shared":                 {Values{"path": "/dumps", "shared": true, "share_safe": "one file each"}, nil, false},
+		"inside the data folder": {Values{"path": "/var/lib/etcd/wal"}, nil, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := NewWorldOf(t, types)
+			w.Configure(Values{})
+			w.Incus.AddImage("kv/3.5.16", "")
+			r := w.App()
+			config := func(conf string) Values {
+				v := With(quorum("kv/3.5.16", conf), "volumes", Values{"data": Values{"path": "/var/lib"}, "second": c.second})
+				return With(v, "rollout", Values{"discard": c.discard})
+			}
+			r.MustApply(config("1"))
+			said := Texts(r.Plan(config("2")).Diagnostics)
+			if isRefused := strings.Contains(said, `the cluster doesn't replicate volume "second"`); isRefused != c.isRefused {
+				t.Errorf("the plan says: %s", said)
+			}
+		})
+	}
+}

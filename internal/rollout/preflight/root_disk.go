@@ -1,0 +1,95 @@
+package preflight
+
+import (
+	"context"
+	"io/fs"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/dataloss"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
+)
+
+// An update deletes the root disk of the old instance. This file refuses the update if that disk may have the user's data: because the instance was
+// imported, or because the software has written to a folder that its image declares as a VOLUME. A stack has a volume for each such folder.
+
+// rootDiskProblems returns a refusal for the data that the task would delete. image is nil if the new image's configuration is unknown.
+func (c PlannedChange) rootDiskProblems(ctx context.Context, t plan.Task, image *app.ImageConfig) (all []inventory.Problem) {
+	old := t.Current
+	if t.Action != plan.Replace || old == nil || c.Want.App.IsService() || c.Want.Rollout.Accepted.Discards("/") {
+		return nil
+	}
+	if old.IsImported() {
+		return []inventory.Problem{inventory.Refusal("%s was imported, and this change would replace it and delete its root disk. "+
+			"Undo the change, or give up the root disk with rollout = { discard = [\"/\"] }. "+
+			"A container's folders are kept if the same change adds them to volumes", old.Name)}
+	}
+	if image == nil {
+		return nil
+	}
+
+	for _, folder := range image.Volumes {
+		if !volume.IsOnRootDisk(old, folder) || c.mayDelete(folder) || c.movesToVolume(ctx, t, folder) {
+			continue
+		}
+		switch written, err := c.writtenFile(ctx, t, folder); {
+		case err != nil:
+			all = append(all, inventory.Refusal("could not check whether %s has data in %s, which this update would delete: %s. "+
+				"If it has none, set rollout = { discard = [%[2]q] }", old.Name, folder, err))
+		case written != "":
+			all = append(all, inventory.Refusal("%[1]s has data in %[2]s, such as %[3]s, which is on no volume, so this update would delete it. "+
+				"To move it to a new volume, add:\n\n  volumes = { %[4]s = { path = %[2]q } }\n\n"+
+				"If the data is temporary, or you have copied it elsewhere, set:\n\n  rollout = { discard = [%[2]q] }",
+				old.Name, folder, written, c.unusedVolumeKey()))
+		}
+	}
+	return all
+}
+
+// mayDelete reports whether the user has given up the contents of a folder, or the App's type doesn't need them.
+func (c PlannedChange) mayDelete(folder string) bool {
+	isWithin := func(at string) bool { return app.PathIsWithin(folder, at) }
+	cluster, isCluster := c.Kind.(renderer.Clustered)
+	return c.Want.Rollout.Accepted.Discards(folder) || slices.Contains(c.Kind.Type().UnusedVolumes, folder) ||
+		slices.ContainsFunc(c.Want.App.Tmpfs, func(m renderer.Tmpfs) bool { return isWithin(m.Path) }) ||
+		(isCluster && slices.ContainsFunc(cluster.ReplicatedFolders(c.Want.App), isWithin))
+}
+
+// movesToVolume reports whether the update copies a folder of the old instance into a new volume; see volume.Set.TakeOverFolders.
+func (c PlannedChange) movesToVolume(ctx context.Context, t plan.Task, folder string) bool {
+	mounted, _ := c.Want.App.VolumeAt(folder)
+	for _, v := range c.Volumes.OfTask(c.Seen, t, t.Current.Node).Stored() {
+		if v.Want.Name == mounted.Name && !mounted.Shared && mounted.Existing == "" && t.Steps.Has(plan.SuspendOld) {
+			content, err := c.contentOfVolume(ctx, incus.FileTree{Pool: v.Pool, Volume: v.Name, Member: v.Node}, "/")
+			return err == nil && (content == dataloss.Empty || t.Current.Suspended) // an interrupted apply may have filled the volume
+		}
+	}
+	return false
+}
+
+// writtenFile returns the path of a file in a folder of the old instance that is neither from its image nor from the configuration, or "".
+func (c PlannedChange) writtenFile(ctx context.Context, t plan.Task, folder string) (string, error) {
+	configured := c.Plan.Rendered[t.Replica.Key].Spec.AllFiles()
+	if before := c.Want.Prior.Config; before != nil {
+		configured = slices.Concat(configured, before.AppOf(t.Replica.Key).Files)
+	}
+
+	return c.Incus.UseTarget(anyNode).SearchFolder(ctx, incus.FileTree{Instance: t.Current.Name}, folder, func(e incus.Entry) bool {
+		isConfigured := slices.ContainsFunc(configured, func(f renderer.File) bool { return f.Path == e.Path })
+		isLater := e.ModTime().Unix() >= t.Current.Created.Unix()
+		return e.Mode().Type()&^fs.ModeSymlink == 0 && isLater && !isConfigured && volume.IsOnRootDisk(t.Current, e.Path)
+	})
+}
+
+// unusedVolumeKey returns a key for a new entry of the argument `volumes`.
+func (c PlannedChange) unusedVolumeKey() string {
+	key := "data"
+	for _, isUsed := c.Want.App.Volume(key); isUsed; _, isUsed = c.Want.App.Volume(key) {
+		key = "more" + key
+	}
+	return key
+}

@@ -1,0 +1,140 @@
+//go:build lab
+
+package acceptance_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// wordsTable has a primary key whose order depends on the collation.
+const wordsTable = "create extension amcheck; create table words (word text primary key); " +
+	"insert into words select case when n % 2 = 0 then upper(md5(n::text)) else '_' || md5(n::text) end from generate_series(1, 2000) as n"
+
+func TestOfficialIndexesFollowTheSortOrder(t *testing.T) {
+	s := newStage(t)
+	run := s.cli()
+	run.file("words/compose.yaml", `services:
+  db: {image: "postgres:15.14-${ON}", environment: {POSTGRES_PASSWORD: secret}, volumes: [data:/var/lib/postgresql/data]}
+volumes: {data: }
+`)
+	on := func(release string) string {
+		return s.provider() + stack("words", fmt.Sprintf("variables = { ON = %q }", release))
+	}
+	sql := func(statement string) string { return strings.TrimSpace(s.inside("words-db", psql(statement)+" 2>&1")) }
+	run.apply(on("bookworm"))
+	sql(wordsTable)
+
+	const (
+		index = "select relfilenode from pg_class where relname = 'words_pkey'"
+		facts = "select datcollversion, '_b' < 'a' from pg_database where datname = 'postgres'"
+		check = "set enable_seqscan = off; select bt_index_check('words_pkey', true), count(*) from words a join words b using (word)"
+	)
+	for _, release := range []string{"trixie", "alpine", "bookworm"} {
+		before, old := sql(index), sql(facts)
+		run.apply(on(release))
+		if got := sql(check); got != "SET\n|2000" || sql(index) == before || sql(facts) == old {
+			t.Errorf("on %s, amcheck says %q, the index is %s after %s, and the database has %s after %s", release, got, sql(index), before, sql(facts), old)
+		}
+		t.Logf("on %s: %s", release, sql(facts))
+	}
+
+	t.Log("an image with the same library leaves the indexes alone")
+	before := sql(index)
+	run.file("words/compose.yaml", `services:
+  db: {image: "postgres:15.14-bookworm", environment: {POSTGRES_PASSWORD: secret, A: b}, volumes: [data:/var/lib/postgresql/data]}
+volumes: {data: }
+`)
+	run.apply(on("bookworm"))
+	if sql(index) != before {
+		t.Error("the index was rebuilt")
+	}
+	run.destroy()
+}
+
+// The lab has one C library for each major version of Patroni's image, so this test gives a collation an old version.
+func TestClusterChangesItsSortOrderOnlyWithConsent(t *testing.T) {
+	d := newDatabase(t)
+	sql := func(statement string) string {
+		return strings.TrimSpace(d.incus("exec", "--env", "PGPASSWORD=super-6f1d", "--project", d.project, d.leader(), "--",
+			"sh", "-c", `psql -h 127.0.0.1 -U postgres -XAtc "$1" 2>/dev/null`, "sh", statement))
+	}
+	d.write("etcd/bookworm", "postgres/bookworm", "haproxy/bookworm")
+	d.mustApply("created")
+	sql("create collation old (provider = icu, locale = 'en', version = '1'); create table words (word text collate old primary key)")
+	const facts = "select relfilenode, (select collversion = '1' from pg_collation where collname = 'old') from pg_class where relname = 'words_pkey'"
+	before, members := sql(facts), d.instances("pg-db-")
+
+	d.write("etcd/bookworm", "postgres/bookworm-security", "haproxy/bookworm")
+	out, _ := d.w.Apply(t.Context())
+	says(t, out.Text, "the new image may sort text differently", "allow_reindex = true")
+	if now := d.instances("pg-db-"); !slices.Equal(now, members) {
+		t.Errorf("the members are %v, want %v", now, members)
+	}
+
+	d.reindex = true
+	d.write("etcd/bookworm", "postgres/bookworm-security", "haproxy/bookworm")
+	d.mustApply("updated")
+	if index, _, _ := strings.Cut(before, "|"); strings.HasPrefix(sql(facts), index+"|") || !strings.HasSuffix(sql(facts), "|f") {
+		t.Errorf("the index and its collation are %s, after %s", sql(facts), before)
+	}
+}
+
+func TestOfficialDataOnARootDiskMovesToAVolume(t *testing.T) {
+	s := newStage(t)
+	run := s.cli()
+	instance := func() string { return strings.TrimSpace(s.incus("list", "-f", "csv", "-c", "n", "^it")) }
+	run.apply(s.oneContainer("generic-stateless", "example/service:1", ""))
+	run.apply(s.oneContainer("generic-stateless", "example/service:2", "")) // its VOLUME is empty
+	s.inside(instance(), "mkdir /cache/mine && echo kept >/cache/mine/file && chown -R 7:8 /cache/mine")
+
+	out := run.fails(s.oneContainer("generic-stateless", "example/service:1", ""))
+	says(t, out, "has data in /cache, such as /cache/mine/file", `volumes = { data = { path = "/cache" } }`)
+
+	withVolume := func(tag, more string) string {
+		config := s.oneContainer("generic-stateless", "example/service:"+tag, `volumes = { data = { path = "/cache" } }`+"\n"+more)
+		return strings.Replace(config, `min_healthy_time = "0s"`, `allow_downtime = true, min_healthy_time = "2s"`, 1)
+	}
+	says(t, run.fails(withVolume("3", `environment = { STANDIN_FAILS = 1 }`)), "Rolled back")
+	s.inside(instance(), "echo too >>/cache/mine/file")
+	run.apply(withVolume("1", ""))
+	run.apply(withVolume("2", ""))
+	s.prints(instance(), "echo $(cat /cache/mine/file) $(stat -c %u:%g /cache/mine/file)", "kept too 7:8")
+	run.destroy()
+}
+
+func TestOfficialImportedContainerKeepsItsRootDisk(t *testing.T) {
+	s := newStage(t)
+	run := s.cli()
+	s.launchBusybox()
+	s.inside("it", "echo kept >/tmp/file")
+	limited := busyboxProcess + "\n" + `limits = { memory = "256MiB" }` + "\n"
+	run.apply(s.importBusybox("", limited))
+
+	nesting := limited + `config = { "security.nesting" = "true" }` + "\n"
+	run.refuses(s.importBusybox("", nesting), "it was imported, and this change would replace it and delete its root disk")
+	run.apply(s.importBusybox("", nesting+`volumes = { data = { path = "/tmp" } }
+rollout = { discard = ["/"], allow_downtime = true, min_healthy_time = "1s" }`))
+	s.prints("it", "cat /tmp/file", "kept")
+	run.destroy()
+}
+
+func TestSecondVolumeOfAClusterIsKept(t *testing.T) {
+	s := newStage(t, "etcd/bookworm", "etcd/trixie")
+	run := s.cli()
+	with := func(image, volume string) string {
+		return strings.Replace(s.etcd(image, 3), "volumes  = { ", "volumes  = { "+volume+", ", 1)
+	}
+	const own = `dumps = { path = "/dumps" }`
+	run.apply(with("etcd/bookworm", own))
+	s.inside("dcs-0-g0", "echo kept >/dumps/one")
+	run.refuses(with("etcd/trixie", own), `the cluster doesn't replicate volume "dumps" (at /dumps)`)
+
+	run.apply(with("etcd/trixie", `all = { path = "/dumps", shared = true, share_safe = "one file each" }`))
+	if volumes := s.incus("storage", "volume", "list", "default", "-f", "csv", "-c", "n"); strings.Count(volumes, "-dumps") != 3 {
+		t.Errorf("the volumes with the dumps are gone:\n%s", volumes)
+	}
+	run.destroy()
+}
