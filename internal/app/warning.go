@@ -22,6 +22,8 @@ type Warning struct {
 	IsAboutImage bool
 	// WithoutEffect marks a warning that explains why an edit of the configuration results in no planned change.
 	WithoutEffect bool
+	// IsOrdinary marks a DowntimeNotice for a downtime that is shorter than rollout.client_wait.
+	IsOrdinary bool
 	// UnlessRolledBack marks a warning about a change that a rollback undoes. The warning is dropped after a rollback.
 	UnlessRolledBack bool
 }
@@ -36,6 +38,10 @@ const (
 	DowntimeNotice                    // announces the downtime of an update, or that there will be none
 	RoutineNotice                     // describes an ordinary update; becomes a paragraph of the DowntimeNotice warning if there is one
 )
+
+// DescribeVariable is the environment variable with which the homelabops command asks for the notices that describe an ordinary update of a stack. The
+// command turns them into its summary. Terraform itself could only show them as warnings, and users would learn to ignore all warnings.
+const DescribeVariable = "HOMELABOPS_DESCRIBE_UPDATES"
 
 // The homelabops command sees warnings only as text in Terraform's output. It recognizes them by these titles and phrases, so the provider must use
 // the same constants.
@@ -98,4 +104,9 @@ func GoneVolumes(names []string) Warnings {
 	}
 	return Warnings{Warningf(GoneTitle, "the server no longer has volume %s. Its data is lost, and a new instance STARTS EMPTY, "+
 		"unless you restore a backup with backup.restore.", strings.Join(names, ", "))}
+}
+
+// WithoutRoutine returns the warnings without those that only describe an ordinary update.
+func (all Warnings) WithoutRoutine() Warnings {
+	return slices.DeleteFunc(slices.Clone(all), func(w Warning) bool { return w.Kind == RoutineNotice || w.IsOrdinary })
 }

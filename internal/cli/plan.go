@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/cli/brief"
 	"github.com/homelabops/terraform-provider-homelabops/internal/cli/terraform"
 )
@@ -125,7 +126,7 @@ func (r terraformRunner) close() { _ = os.RemoveAll(r.tempDir) }
 // command returns a Terraform command that ignores TF_CLI_ARGS, because the caller has already added those arguments.
 func (r terraformRunner) command(arguments ...string) *exec.Cmd {
 	run := terraform.Command(r.program, workingDirectory, arguments...)
-	run.Env = append(run.Environ(), terraform.ClearEnvArguments...)
+	run.Env = append(append(run.Environ(), terraform.ClearEnvArguments...), app.DescribeVariable+"=1")
 	run.Stderr = r.cmd.ErrOrStderr()
 	return run
 }

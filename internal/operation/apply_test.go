@@ -105,13 +105,9 @@ func TestWhichPlanNamesDataThatNoRollbackRestores(t *testing.T) {
 		edit func(*plan.Request)
 		want string
 	}{
-		{"an update", replaces, nil, "a rollback doesn't restore folder /srv/data"},
-		{"a restart with its stack", plan.Plan{Joint: true}, nil, "a rollback doesn't restore"},
 		{"a return", plan.Plan{Joint: true, RestorePoint: "shop-g0"}, nil, "the restore point lacks folder /srv/data"},
-		{"a change in place", plan.Plan{}, nil, ""},
-		{"a creation", plan.Plan{Joint: true}, func(r *plan.Request) { r.Prior.New = true }, ""},
-		{"an update that can't touch data", replaces, func(r *plan.Request) { r.Stack = plan.StackReplace }, ""},
-		{"an update without a folder", replaces, func(r *plan.Request) { r.App.Devices = nil }, ""},
+		{"an update", replaces, nil, ""},
+		{"a return without a folder", plan.Plan{Joint: true, RestorePoint: "shop-g0"}, func(r *plan.Request) { r.App.Devices = nil }, ""},
 	} {
 		a := rollout.Planned{Plan: c.plan}
 		a.Want.App.Devices = folder
@@ -120,7 +116,7 @@ func TestWhichPlanNamesDataThatNoRollbackRestores(t *testing.T) {
 		}
 
 		got := ""
-		for _, p := range unprotectedDataWarnings([]rollout.Planned{a}) {
+		for _, p := range returnWarnings([]rollout.Planned{a}) {
 			got += p.Err.Error()
 		}
 		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {

@@ -9,7 +9,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // This file holds the plan's checks about the safety of data. A "group" is the Apps that are updated together: the services of a stack, or a single App.
@@ -44,7 +43,7 @@ func Check(ctx context.Context, e *rollout.Engine, goal Goal, apps []rollout.Pla
 		}
 	}
 
-	problems = slices.Concat(problems, unprotectedDataWarnings(apps), foreignDataWarnings(apps), lostWriteWarnings(apps), follow.VersionWarnings(ctx, e, apps))
+	problems = slices.Concat(problems, returnWarnings(apps), follow.VersionWarnings(ctx, e, apps))
 	if rehearses {
 		problems = append(problems, inventory.Warning("Update is rehearsed", "the new version first starts in a sandbox, on a copy of the data. "+
 			"If it fails there, the old version is never stopped").As(app.RoutineNotice))
@@ -60,80 +59,23 @@ func Check(ctx context.Context, e *rollout.Engine, goal Goal, apps []rollout.Pla
 	return problems, err
 }
 
-// unprotectedDataWarnings warns about data that the update can change but that restore points don't cover, such as a mounted folder of the server.
-func unprotectedDataWarnings(apps []rollout.Planned) []inventory.Problem {
-	exists := func(a rollout.Planned) bool { return !a.Want.Prior.New }
-	// An update can change data if it starts new instances that can write to the data. Plan.Joint means that the group's new instances start together.
-	mayChangeData := func(a rollout.Planned) bool {
-		return !a.Want.LeavesData() && (a.Plan.Has(plan.Replace) || a.Plan.Joint)
-	}
-	if !slices.ContainsFunc(apps, exists) || !slices.ContainsFunc(apps, mayChangeData) {
+// returnWarnings tells a user who returns to a restore point which data doesn't return, and whose writes are undone besides their own.
+func returnWarnings(apps []rollout.Planned) (all []inventory.Problem) {
+	if !slices.ContainsFunc(apps, func(a rollout.Planned) bool { return a.Plan.RestorePoint != "" }) {
 		return nil
 	}
 
 	var outside []string
 	for _, a := range apps {
-		outside = append(outside, a.Want.OutsideRestorePoints(a.Plan.Joint)...)
+		outside = slices.Concat(outside, a.Want.OutsideRestorePoints(a.Plan.Joint), a.Want.Neighbours.Stores)
 	}
-	if len(outside) == 0 {
-		return nil
+	if len(outside) > 0 {
+		all = append(all, inventory.Warning("Data outside restore points", "the restore point lacks %s. The earlier version starts on the present "+
+			"data there. If it can't use that data, restore the data yourself first", inventory.Joined(slices.Compact(slices.Sorted(slices.Values(outside))))))
 	}
-
-	const title = "Data outside restore points"
-	names := inventory.Joined(slices.Compact(slices.Sorted(slices.Values(outside))))
-	if slices.ContainsFunc(apps, func(a rollout.Planned) bool { return a.Plan.RestorePoint != "" }) { // the apply returns to a restore point
-		return []inventory.Problem{inventory.Warning(title, "the restore point lacks %s. The earlier version starts on the present data there. "+
-			"If it can't use that data, restore the data yourself first", names)}
+	if writers := rollout.OtherWriters(apps); writers != "" {
+		all = append(all, inventory.Warning("Data has other clients", "the return also undoes what these clients have written since the restore point: %s",
+			writers))
 	}
-	return []inventory.Problem{inventory.Warning(title, "a rollback doesn't restore %s. What a failed version changes there stays. "+
-		"Back that data up before you apply, or move it into a local volume", names)}
-}
-
-// foreignDataWarnings warns if the update can change data of other stacks, for example a database on a shared network.
-func foreignDataWarnings(apps []rollout.Planned) []inventory.Problem {
-	var stores []string
-	for _, a := range apps {
-		stores = append(stores, a.Want.Neighbours.Stores...) // the data of other stacks that the service can write to
-	}
-	startsNewInstances := func(a rollout.Planned) bool { return a.Plan.Has(plan.Replace) || a.Plan.Joint }
-	if len(stores) == 0 || !slices.ContainsFunc(apps, startsNewInstances) {
-		return nil
-	}
-
-	names := inventory.Joined(slices.Compact(slices.Sorted(slices.Values(stores))))
-	return []inventory.Problem{inventory.Warning("Database outside restore points", "over a shared network, it reaches %s. Its restore points "+
-		"lack that data, so what another version changes there stays. If it uses that data, back the data up before you apply", names)}
-}
-
-// lostWriteWarnings warns about clients outside the group whose writes would be lost in a rollback or a return to a restore point.
-func lostWriteWarnings(apps []rollout.Planned) []inventory.Problem {
-	writers := rollout.OtherWriters(apps)
-	if writers == "" {
-		return nil
-	}
-
-	warning := func(format string) inventory.Problem {
-		return inventory.Warning("Data has other clients", format, writers)
-	}
-	mayRestore := func(a rollout.Planned) bool {
-		recreates := a.Plan.Strategy == plan.Recreate && a.Plan.Has(plan.Replace) && !a.Want.LeavesData()
-		return recreates || a.Want.Stack == plan.StackRecreate
-	}
-	switch {
-	// The apply returns to a restore point.
-	case slices.ContainsFunc(apps, func(a rollout.Planned) bool { return a.Plan.RestorePoint != "" }):
-		return []inventory.Problem{warning("the return also undoes what these clients have written since the restore point: %s")}
-	// An earlier update was interrupted: its journal, the record of its progress, still exists.
-	case slices.ContainsFunc(apps, func(a rollout.Planned) bool { return a.Seen.Journal != nil }):
-		return []inventory.Problem{warning("a rollback of the interrupted update also undoes what these clients have written since: %s")}
-	case !slices.ContainsFunc(apps, mayRestore):
-		return nil
-	}
-
-	found := warning("a rollback also undoes what these clients write during the update: %s")
-	// Unless other stacks use a database of this group, the client is most likely a proxy, so the warning is only a routine remark.
-	if !slices.ContainsFunc(apps, func(a rollout.Planned) bool { return a.Want.Neighbours.OfDatabase }) {
-		found.Kind = app.RoutineNotice
-	}
-	return []inventory.Problem{found}
+	return all
 }

@@ -136,7 +136,7 @@ func rollOut(ctx context.Context, o *operation) (err error) {
 			return o.runPhases(ctx, whenSaved)
 		},
 	})
-	o.Committed = err == nil
+	o.Committed = err == nil || errors.Is(err, rollout.ErrNotRolledBack)
 	o.recoveryJob.ExplainFailure(err)
 	o.addRolloutWarnings(o.Results)
 	return err

@@ -92,6 +92,7 @@ func (p *Provider) connect(ctx context.Context, m model) (*connection.Connection
 		Client: client, Engine: engine, Reader: &reader, Types: p.types, Project: client.Project(), Remotes: remotes,
 		ManagerGroup: cmp.Or(s.managerGroup, fleet.DefaultManagerGroup), Drained: s.drained, Claims: &connection.Claims{},
 		ChecksHealth: domain.IsTrue(os.Getenv(environmentPrefix + "CHECK_HEALTH")), RepeatsNotes: domain.IsTrue(os.Getenv(environmentPrefix + "REPEAT_NOTES")),
+		DescribesUpdates: domain.IsTrue(os.Getenv(domain.DescribeVariable)),
 	}, diags
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
@@ -35,7 +36,7 @@ func TestUpdateDeletesNoDataInAVolumeOfTheImage(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := newContainerWorld(t, currentIncus)
+			w := newContainerWorld(t, incustest.WithExtensions("instance_oci", "instance_oci_entrypoint", "custom_volume_sftp"))
 			w.Incus.AddContainerImage(WorkRegistry, "db:17", app.ImageConfig{Volumes: []string{data}})
 			image, r := Values{"image": "work:db:17", "replicas": 1}, w.App()
 			r.MustApply(containerApp(image))

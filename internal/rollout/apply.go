@@ -179,6 +179,9 @@ func (d *driver) runOrRollBack(ctx context.Context, stages []stage[*run]) error 
 	if err == nil || d.group.trySkipSettling(ctx, failed, err) {
 		return nil
 	}
+	if failed.hasFinalReplica() {
+		return d.completeFinal(ctx, failed, err)
+	}
 	return d.group.back(ctx, d.strategy.Back, failed, err)
 }
 

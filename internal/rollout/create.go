@@ -86,6 +86,7 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 		rep.stage, rep.next.Started = started, true
 		// Adopt the candidate by tagging it with our run ID. If the run that created it is still active, it sees the new ID and stops.
 		tags := map[string]string{app.KeyRun: r.id, app.KeyFirstRun: c.FirstRun(), app.KeyPending: r.group.rolloutID}
+		tags[launcher.HoldKey] = r.holdTag(rep)
 		tags[app.KeyRebuilds] = cmp.Or(c.Config[app.KeyRebuilds], rep.rebuildsTag())
 		return r.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, tags)
 	}
@@ -214,7 +215,7 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 	c.Tags[app.KeyPendingReturn] = r.undoPoint
 	c.Tags[app.KeyAvoidedNodes] = r.avoidsTag(rep)
 	c.Tags[app.KeyRebuilds] = rep.rebuildsTag()
-	c.Tags[launcher.ClosedKey] = r.closedPortsTag(rep)
+	c.Tags[launcher.HoldKey] = r.holdTag(rep)
 	if rep.Current == nil && r.want.App.IsService() {
 		c.Tags[app.KeyFirstImage] = r.want.App.Image
 	}
@@ -245,6 +246,9 @@ func (r *run) start(ctx context.Context, rep *replica) error {
 	}
 	if err := r.containers.NestDisks(ctx, r.instances, rep.next.Name, rep.want.Spec); err != nil {
 		return fmt.Errorf("could not prepare its mounts: %w", err)
+	}
+	if err := r.forwardPortsEarly(ctx, rep, rep.next.Name); err != nil {
+		return err
 	}
 	r.noteHandover(rep, rep.stopped)
 	err := retry.WhileBusy(ctx, r.Clock, rep.deadline, func() error { return r.instances.Start(ctx, rep.next.Name) })

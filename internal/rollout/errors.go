@@ -21,6 +21,8 @@ var (
 	ErrSettle = errors.New("unhealthy after promotion")
 	// ErrRolledBack means that the rollout failed and was rolled back.
 	ErrRolledBack = errors.New("rolled back")
+	// ErrNotRolledBack means that the new version failed after clients were let in. The rollout is complete nevertheless.
+	ErrNotRolledBack = errors.New("failed after clients were let in")
 	// ErrRollbackFailed means that the rollout failed and could not be rolled back completely.
 	ErrRollbackFailed = errors.New("rollback failed")
 	// ErrUpstream means that an upstream did not become healthy. The run has changed nothing.

@@ -21,7 +21,7 @@ import (
 // Of a replica, rep.Current is the old instance, or nil if there is none, and rep.next is the new instance with the state of its checks.
 
 func (r *run) healthGate() gate.Gate {
-	return gate.Gate{Checker: r.checker, Instances: r.instances, Schedule: r.turn, Warn: r.warn}
+	return gate.Gate{Checker: r.checker, Instances: r.instances, Schedule: r.turn}
 }
 
 // gateWarnings returns the plan's warnings about how the App's new instances will be checked. found is their image. It returns nothing for a
@@ -70,8 +70,9 @@ func (r *run) awaitHealthy(ctx context.Context, rep *replica) error {
 		r.warn("Boot not confirmed", "virtual machine %s is running, but no Incus agent responded, so the provider can't check whether its image "+
 			"has booted. Set the argument health to check this.", rep.Instance)
 	}
+	wasToldBefore := rep.Current != nil && rep.Current.Config[app.KeyUnanswered] != ""
 	// BaselinePages has the old version's responses to HTTP requests. If any of them worked, the guessed port was not the only check.
-	if guessedPort := next.GivenUpPort; guessedPort != 0 && len(next.BaselinePages.Working()) == 0 {
+	if guessedPort := next.GivenUpPort; guessedPort != 0 && len(next.BaselinePages.Working()) == 0 && !wasToldBefore {
 		r.warn("Port is unused", "%s doesn't listen on port %d, so it counts as healthy because it keeps running. "+
 			"A version that runs but doesn't work is not rolled back. Give it a health check.", rep.Instance, guessedPort)
 	}

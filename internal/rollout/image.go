@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
@@ -40,19 +39,8 @@ func getImages(first *run, ctx context.Context) error {
 	runs := first.group.runs
 	failures := make([]error, len(runs))
 
-	// The first download tries the ports, and the others wait for the result.
-	var (
-		portsTaken error
-		isTrying   atomic.Bool
-	)
-	tried := make(chan struct{})
-	beforePull := func() error {
-		if !isTrying.Swap(true) {
-			portsTaken = first.group.tryPortsInToolbox(ctx)
-			close(tried)
-		}
-		<-tried
-		return portsTaken
+	if err := first.group.tryPortsInToolbox(ctx); err != nil {
+		return err
 	}
 
 	var downloads errgroup.Group
@@ -60,13 +48,13 @@ func getImages(first *run, ctx context.Context) error {
 	for n, r := range runs {
 		if r.needsImage() {
 			downloads.Go(func() error {
-				failures[n] = getImage(r.logContext(ctx), r, beforePull)
+				failures[n] = getImage(r.logContext(ctx), r)
 				return nil
 			})
 		}
 	}
 	_ = downloads.Wait()
-	if err := cmp.Or(portsTaken, cmp.Or(failures...)); err != nil {
+	if err := cmp.Or(failures...); err != nil {
 		return err
 	}
 	_, err := runStages(ctx, runs, stage[*run]{useImage, sequential})
@@ -95,9 +83,8 @@ func useImage(r *run, ctx context.Context) error {
 }
 
 // getImage gets the image for new instances.
-func getImage(ctx context.Context, r *run, beforePull func() error) error {
+func getImage(ctx context.Context, r *run) error {
 	images := r.images(r.site.Architectures)
-	images.BeforePull = beforePull
 	found, warnings, err := images.Get(ctx, imageRequest(r))
 	if failed := (*image.Error)(nil); errors.As(err, &failed) {
 		f := r.unchangedFailure(ErrImage, failed.Op, failed.Cause)

@@ -151,7 +151,8 @@ func (e *Engine) startActiveInstances(ctx context.Context, wants []plan.Request)
 		return r.router.OpenPorts(ctx)
 	}
 	// First start the Apps that the group depends on, and roll back what earlier applies have left behind.
-	_, err := runStages(ctx, g.runs, []stage[*run]{{resumeUpstreams, sequential}, {undoLeftovers, once}, {serve, upstreamsFirst}}...)
+	stages := []stage[*run]{{releaseLeftovers, sequential}, {resumeUpstreams, sequential}, {undoLeftovers, once}, {serve, upstreamsFirst}}
+	_, err := runStages(ctx, g.runs, stages...)
 	return err
 }
 

@@ -60,10 +60,8 @@ func (r *run) stopOld(ctx context.Context, rep *replica) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 	rep.stopping(r.Clock.Now())
-	if !r.keepsPorts {
-		if err := r.router.ReleaseOrClosePorts(ctx, rep.Current); err != nil {
-			return err
-		}
+	if err := r.router.ReleaseOrClosePorts(ctx, rep.Current); err != nil {
+		return err
 	}
 	if err := r.instances.StopAndNotify(ctx, rep.Current.Name, r.want.App.VM, rep.onExit); err != nil {
 		return err
@@ -169,11 +167,7 @@ func (r *run) renameNew(ctx context.Context, rep *replica) error {
 	rep.next.Reset()
 	rep.stage = created
 	if rep.inheritsAddress() {
-		var ports map[string]map[string]string
-		if r.keepsPorts {
-			ports = r.router.NATForSuccessor(rep.Current, rep.next.Name)
-		}
-		if err := r.instances.SetAddress(ctx, rep.next.Name, rep.spot.Address, ports); err != nil {
+		if err := r.instances.SetAddress(ctx, rep.next.Name, rep.spot.Address); err != nil {
 			return err
 		}
 	}

@@ -26,8 +26,8 @@ func (s *scope) tryPorts(ctx context.Context) error {
 	return nil
 }
 
-// tryPortsInToolbox is tryPorts for the new services of a stack, which have no instance to try them with. A toolbox takes some seconds, so it is
-// worth it only before a download. Otherwise, or if the toolbox fails, the check happens when the ports open.
+// tryPortsInToolbox is tryPorts for the new services of a stack, which have no instance to try them with. If the toolbox fails, the check
+// happens when the ports open, and the services start without them.
 func (g *group) tryPortsInToolbox(ctx context.Context) error {
 	byNode := map[string][]newInstance{}
 	for _, n := range g.newInstances() {
@@ -58,7 +58,7 @@ func (g *group) tryPortsInToolbox(ctx context.Context) error {
 			return refusal
 		}
 		if err != nil {
-			first.run.log(ctx, "could not try the ports before the download", map[string]any{"error": err.Error()})
+			first.run.log(ctx, "could not try the ports", map[string]any{"error": err.Error()})
 		}
 	}
 	return nil

@@ -153,6 +153,11 @@ func (r *run) problems(ctx context.Context) ([]inventory.Problem, error) {
 	all = slices.DeleteFunc(all, func(p inventory.Problem) bool { // the rollout creates such an upstream first, and closes all ports first
 		return r.group.hasApp(p.Upstream) || (r.plan.Joint && r.group.hasApp(p.Holder))
 	})
+	undecided, err := preflight.UndecidedUpstreamProblems(ctx, changeOf(r))
+	if err != nil {
+		return nil, err
+	}
+	all = slices.Concat(all, undecided, r.unheldClientProblems(), preflight.UnrestoredProblems(ctx, changeOf(r)))
 	ofData, err := r.pointStore().Check(ctx, plannedAppOf(r))
 	if all = append(all, ofData...); err != nil || r.members == nil {
 		return all, err

@@ -130,6 +130,12 @@ func (r *run) promoteByType(ctx context.Context, rep *replica) error {
 func (r *run) switchTraffic(ctx context.Context, rep *replica) error {
 	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout)
 	defer stop()
+	if !r.plan.Joint { // a joint rollout lets the clients of all Apps in at once
+		rep.isFinal = r.restoresData(rep) && r.want.Rollout.IsFinalOnceOpen()
+		if err := r.release(ctx, rep); err != nil {
+			return err
+		}
+	}
 	if rep.Current == nil {
 		r.router.Announce(ctx)
 		return nil

@@ -51,7 +51,17 @@ func createAll(r *run, ctx context.Context) error {
 
 // stopAll stops all instances of an App, including the kept ones. Two things wait for that: the stop of its upstreams, and the snapshots for the restore
 // point. If the App has a single instance, both proceed as soon as its program has exited, without waiting for Incus to finish the stop.
+//
+// An App that keeps running holds back its clients instead, at the moment at which it would stop.
 func stopAll(r *run, ctx context.Context) error {
+	if r.want.KeepsRunning {
+		if err := r.holdKept(ctx); err != nil {
+			return err
+		}
+		r.group.earlySnapshots.recordExit(ctx, r)
+		return nil
+	}
+
 	if len(r.replicas) == 1 && (len(r.turn.Upstreams) > 0 || r.group.earlySnapshots != nil) {
 		r.replicas[0].onExit = func() {
 			r.turn.RecordReady()
@@ -100,6 +110,11 @@ func suspendAll(r *run, ctx context.Context) error {
 	if err := closeKeptPorts(r, ctx); err != nil {
 		return err
 	}
+	if !r.want.KeepsRunning {
+		if err := r.holdKept(ctx); err != nil {
+			return err
+		}
+	}
 	return r.forEachReplica(ctx, 1, plan.Replace, through(r, plan.SuspendOld))
 }
 
@@ -123,11 +138,9 @@ func startAll(r *run, ctx context.Context) error {
 	r.group.mayHaveRunOnData.Store(true)
 	for _, rep := range r.replicas {
 		if rep.paused && (rep.Action == plan.Leave || rep.Action == plan.Update) {
-			now, err := r.startCurrent(ctx, rep.next.App, rep)
-			if err != nil {
+			if err := r.startKept(ctx, rep); err != nil {
 				return &stepError{kind: ErrGate, instance: rep.Current.Name, doing: "bring " + rep.Current.Name + " back into service", err: err}
 			}
-			rep.resume(now)
 		}
 		if rep.staysInPlace() { // the kept instance has steps of its own: an in-place update or a start
 			if err := r.takeForward(ctx, rep); err != nil {
@@ -136,6 +149,25 @@ func startAll(r *run, ctx context.Context) error {
 		}
 	}
 	return r.startNew(ctx)
+}
+
+// startKept starts a kept instance that the rollout has stopped, and waits until it is healthy, unless it can't be before clients are let in.
+func (r *run) startKept(ctx context.Context, rep *replica) error {
+	if err := r.forwardPortsEarly(ctx, rep, rep.Current.Name); err != nil {
+		return err
+	}
+	if r.isHeldOut(rep) && rep.Action == plan.Leave {
+		running := *rep.Current
+		running.State = rep.planned.Current.State
+		rep.resume(&running)
+		return r.instances.Start(ctx, running.Name)
+	}
+
+	now, err := r.startCurrent(ctx, rep.next.App, rep)
+	if err == nil {
+		rep.resume(now)
+	}
+	return err
 }
 
 // startNew starts the App's new instances and waits for their health gates. To shorten the downtime, the next replica starts as soon as the previous
@@ -173,10 +205,11 @@ func (r *run) startNew(ctx context.Context) error {
 
 // promoteAll checks the kept instances once more, now that all health gates have passed, and then promotes the new instances.
 func promoteAll(r *run, ctx context.Context) error {
-	for _, rep := range r.replicas {
-		if err := r.checkKept(ctx, rep); err != nil {
-			return &stepError{kind: ErrGate, instance: rep.Current.Name, doing: "bring " + rep.Current.Name + " back into service", err: err}
-		}
+	if slices.ContainsFunc(r.replicas, r.isHeldOut) && !r.plan.Has(plan.Create, plan.Replace) {
+		return nil // see checkHeldOut
+	}
+	if err := r.checkAllKept(ctx); err != nil {
+		return err
 	}
 	for _, rep := range r.replicas {
 		kept, policy := rep.restarted, r.want.Rollout // kept is nil unless the rollout has restarted a kept instance
@@ -199,13 +232,31 @@ func promoteAll(r *run, ctx context.Context) error {
 	return r.forEachReplica(ctx, createParallel, plan.Create, through(r, plan.Promote))
 }
 
-// checkKept checks an instance that has kept running during the update, and restarts it if the check fails. Its program may not reconnect to a
-// service that was stopped.
+// checkHeldOut checks the kept instances that couldn't reach the new version before clients were let in.
+func checkHeldOut(r *run, ctx context.Context) error {
+	if !slices.ContainsFunc(r.replicas, r.isHeldOut) {
+		return nil
+	}
+	return r.checkAllKept(ctx)
+}
+
+func (r *run) checkAllKept(ctx context.Context) error {
+	for _, rep := range r.replicas {
+		if err := r.checkKept(ctx, rep); err != nil {
+			return &stepError{kind: ErrGate, instance: rep.Current.Name, doing: "bring " + rep.Current.Name + " back into service", err: err}
+		}
+	}
+	return nil
+}
+
+// checkKept checks an instance that has kept running during the update or was started without a check, and restarts it if the check fails. Its
+// program may not reconnect to a service that was stopped.
 func (r *run) checkKept(ctx context.Context, rep *replica) error {
 	stays := rep.Action == plan.Leave || rep.Action == plan.Update
 	tookRestorePoint := r.group.mayHaveJournal
 	programHasFinished := r.want.Ended
-	if !r.want.KeepsRunning || !tookRestorePoint || !stays || programHasFinished {
+	isUnchecked := r.want.KeepsRunning || r.isHeldOut(rep)
+	if !isUnchecked || !tookRestorePoint || !stays || programHasFinished {
 		return nil
 	}
 	if r.checker.Check(ctx, r.newCheckTarget(rep.next.App, rep.Current)) == nil {

@@ -18,7 +18,7 @@ type earlySnapshots struct {
 	users restore.Users // the instances that use the volumes
 
 	mu      sync.Mutex
-	awaited []*run // the Apps whose programs have not exited yet
+	awaited []*run // the Apps that have neither exited nor held back their clients yet
 	taken   restore.EarlySnapshots
 }
 
@@ -35,7 +35,7 @@ func enableEarlySnapshots(lead *run, _ context.Context) error {
 
 	g.earlySnapshots = &earlySnapshots{
 		users:   g.volumeUsers(),
-		awaited: slices.DeleteFunc(slices.Clone(g.runs), func(r *run) bool { return r.want.KeepsRunning }),
+		awaited: slices.Clone(g.runs),
 	}
 	return nil
 }

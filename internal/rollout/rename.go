@@ -31,6 +31,8 @@ type Renaming struct {
 	From, To string
 	IsStack  bool
 	Pools    []string // the pools to search if the client can't list all pools
+
+	newNames map[string]string // by old name, for the volumes that are renamed; set by renameData
 }
 
 // RenamingState describes the progress of a Renaming on the server.
@@ -214,7 +216,12 @@ func (e *Engine) Rename(ctx context.Context, r Renaming) (bool, error) {
 func (e *Engine) renameData(ctx context.Context, r Renaming, s RenamingState) error {
 	store := e.Volumes(r.Pools)
 	names := map[string]string{}
+	r.newNames = map[string]string{}
+	for _, v := range s.Renamed {
+		r.newNames[r.From+strings.TrimPrefix(v.Name, r.To)] = v.Name
+	}
 	for _, v := range s.ToRename {
+		r.newNames[r.From+strings.TrimPrefix(r.nameFor(v), r.To)] = r.nameFor(v)
 		names[v.Name] = r.nameFor(v)
 		if err := store.Tag(ctx, v, map[string]string{app.KeyRenaming: r.marker(names[v.Name])}); err != nil {
 			return err
@@ -248,7 +255,7 @@ func (r Renaming) tagsOf(v volume.Stored) map[string]string {
 func (r Renaming) renameMounts(h plan.History) plan.History {
 	for _, b := range slices.Concat(h.Builds, h.Tried) {
 		for at, source := range b.Mounts {
-			b.Mounts[at] = r.withNewPrefix(source)
+			b.Mounts[at] = cmp.Or(r.newNames[source], source) // an unrelated volume may begin with the old name too
 		}
 	}
 	return h

@@ -60,6 +60,8 @@ type replica struct {
 	retried        bool                // see app.KeyRetried
 	paused         bool                // it keeps its instance, which a joint rollout may have stopped
 	pausesRestarts bool                // the promotion has left the restarts of the new instance off
+	isHeld         bool                // the instance that serves afterwards may have launcher.HoldKey
+	isFinal        bool                // clients may have written to the new instance, so it is not rolled back
 	onExit         func()              // is called early in a stop of the old instance, when its program has ended; optional
 }
 
@@ -200,3 +202,5 @@ func (r *run) readBack(ctx context.Context) (inventory.App, error) {
 		}
 	}
 }
+
+func (rep *replica) isPromoted() bool { return rep.stage >= promoted }

@@ -114,6 +114,15 @@ func (u *undo) hasRestoredVolumes() bool {
 
 // lostWritesTexts names the clients outside the group whose writes the rollback has discarded, if there are any.
 func (g *group) lostWritesTexts() []string {
+	mayHaveLetIn := func(r *run) bool {
+		old := r.seen.First()
+		wasHeld := old != nil && r.whyCannotHold(old) == "" && !r.want.LetsClientsInEarly() && !slices.ContainsFunc(r.replicas, (*replica).isPromoted)
+		return !r.want.ProtectsWrites() && !wasHeld
+	}
+	if !slices.ContainsFunc(g.runs, mayHaveLetIn) {
+		return nil
+	}
+
 	var apps []Planned
 	for _, r := range g.runs {
 		apps = append(apps, Planned{Want: r.want, Seen: r.seen})
@@ -125,8 +134,8 @@ func (g *group) lostWritesTexts() []string {
 	return nil
 }
 
-// OtherWriters returns a list, for use in a sentence, of the clients outside a group that can write to its data even while its published ports are
-// closed. It returns "" if there are none.
+// OtherWriters returns a list, for use in a sentence, of the clients outside a group that can write to its data without a published port. It
+// returns "" if there are none.
 func OtherWriters(apps []Planned) string {
 	var names, writers []string
 	hasData := false

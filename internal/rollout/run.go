@@ -48,7 +48,6 @@ type run struct {
 	closed     bool                 // its ports may be closed
 	closedAt   time.Time            // when they were closed; zero if they never were
 	undoPoint  string               // see app.KeyPendingReturn
-	keepsPorts bool                 // see mayKeepPorts
 }
 
 // newRun reads what a plan needs to know about the server.

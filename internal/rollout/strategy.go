@@ -14,6 +14,7 @@ import "github.com/homelabops/terraform-provider-homelabops/internal/server/plan
 
 // preparation lists the stages that run before any strategy. The Apps keep running during these stages.
 var preparation = []stage[*run]{
+	{releaseLeftovers, sequential},
 	{prepareRestorePoint, once}, {planPruning, once}, {unlessJoint(resumeUpstreams), sequential}, {(*run).prepare, sequential},
 	{getImages, once}, {resolveUpgrade, once}, {takeBaselines, once}, {setUpWorkMeter, once},
 }
@@ -42,22 +43,24 @@ var byReplica = strategy{
 // recreate stops all instances of the group, except those with plan.Request.KeepsRunning, and takes one restore point of all their data. It is used
 // for Apps whose data must stay consistent with each other, and for restoring an earlier restore point.
 var recreate = strategy{
-	Prepare: []stage[*run]{{undoLeftovers, once}},
+	Prepare: []stage[*run]{{undoLeftovers, once}, {stopOutdated, sequential}},
 	Stop: []stage[*run]{
 		{createAll, sequential}, {resizeAll, sequential}, {chooseDisksToReset, sequential}, {clearRestorePoint, once}, {enableEarlySnapshots, once},
 		{admitNewPorts, once}, {sampleBaselineWork, once}, {closeRoutes, once}, {closePorts, concurrent},
-		{ifStopping(stopAll), upstreamsLast}, {suspendAll, concurrent}, {adoptFiles, sequential},
+		{stopAll, upstreamsLast}, {suspendAll, concurrent}, {adoptFiles, sequential},
 	},
 	Save: []stage[*run]{{takeRestorePoint, once}},
 	Start: []stage[*run]{
 		{startOwnedUpstreams, once}, {copyFolders, sequential}, {shareVolumes, sequential},
 		{renameAll, concurrent}, {measureHandover, sequential}, {startAll, upstreamsFirst}, {promoteAll, concurrent},
-		{writeCommitTag, once}, {openPorts, concurrent}, {settleAll, concurrent}, {awaitKeptPages, concurrent}, {(*run).checkStillRunning, concurrent},
+		{writeCommitTag, once}, {makeFinal, sequential}, {openPorts, concurrent},
+		{settleAll, concurrent}, {checkHeldOut, concurrent}, {awaitKeptPages, concurrent}, {(*run).checkStillRunning, concurrent},
 	},
 	Commit: []stage[*run]{{propagateCommit, once}, {closeJournal, once}, {(*run).commit, continueOnError}, {prune, once}},
 	Back: []stage[*rollback]{
 		{preserveFailedData, once}, {revokeCommit, once}, {closePortsAgain, sequential}, {removeNew, reversed}, {stopKept, upstreamsLast},
-		{restoreVolumes, once}, {resumeOwnedUpstreams, once}, {reopenRunning, concurrent}, {resumeOld, upstreamsFirst}, {deleteRestorePoint, once},
+		{restoreVolumes, once}, {releaseKept, concurrent}, {resumeOwnedUpstreams, once}, {reopenRunning, concurrent},
+		{resumeOld, upstreamsFirst}, {deleteRestorePoint, once},
 	},
 }
 
@@ -74,7 +77,9 @@ var withoutData = strategy{
 		{writeCommitTag, once}, {openPorts, concurrent}, {settleAll, concurrent}, {awaitKeptPages, concurrent}, {(*run).checkStillRunning, concurrent},
 	},
 	Commit: []stage[*run]{{propagateCommit, once}, {(*run).commit, continueOnError}, {prune, once}},
-	Back:   []stage[*rollback]{{revokeCommit, once}, {ifStopping(closePortsAgain), sequential}, {removeNew, reversed}, {resumeOld, upstreamsFirst}},
+	Back: []stage[*rollback]{
+		{revokeCommit, once}, {ifStopping(closePortsAgain), sequential}, {removeNew, reversed}, {releaseKept, concurrent}, {resumeOld, upstreamsFirst},
+	},
 }
 
 // majorUpgrade converts the data of a database's primary replica (the writer) to a new major version. A new plan then covers the other replicas.

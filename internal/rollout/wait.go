@@ -3,10 +3,8 @@ package rollout
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
@@ -57,21 +55,4 @@ func (r *run) continuingInstances(pick func(*replica) *inventory.Instance) (all 
 		}
 	}
 	return all
-}
-
-// mayKeepPorts reports whether the new instance can start with the old instance's published ports in place, and so gets clients as soon as it
-// listens. This requires a single replica whose clients can be made to wait, and whose node, address and ports don't change.
-func (r *run) mayKeepPorts() bool {
-	if len(r.replicas) != 1 || !r.want.MayKeepPorts() {
-		return false
-	}
-
-	rep := r.replicas[0]
-	reusesCandidate := rep.Candidate != nil // from an interrupted apply
-	if rep.Action != plan.Replace || reusesCandidate || !rep.Current.Running() || !container.CanHoldClients(rep.Current.Config) {
-		return false
-	}
-	newAddress := rep.spot.Address
-	sameNodeAndAddress := rep.node == rep.Current.Node && rep.inheritsAddress() && newAddress == inventory.FixedAddress(rep.Current.Devices)
-	return sameNodeAndAddress && slices.Equal(app.PortsOf(rep.Current.Config), r.want.App.Ports)
 }

@@ -37,7 +37,8 @@ func check(ctx context.Context, e *rollout.Engine, files fileReader, serverFacts
 	adoptionWarnings, adoptionErr := checkAdoptions(ctx, e, serverFacts.change, serverFacts.deployed, deployment.Pools)
 	found.warnings.Add(slices.Concat(adoptionWarnings, wanted.storage.warnings)...)
 	err = cmp.Or(serverFacts.checkEnv(), adoptionErr, wanted.storage.refusal, nodes.checkImportNodes(), nodes.checkOfflineNodes(ctx, serverFacts.nodes),
-		checkVolumeNames(serverFacts.builder, serverFacts.deployed.volumes, deployment.Services), serverFacts.change.checkFixedAddresses())
+		checkVolumeNames(serverFacts.builder, serverFacts.deployed.volumes, deployment.Services), serverFacts.change.checkFixedAddresses(),
+		serverFacts.checkVPNs())
 	if err != nil {
 		return found, err
 	}

@@ -178,7 +178,10 @@ func (c *forecaster) warnOfDowntime(ctx context.Context, services []rollout.Plan
 	if limits := c.facts.rollbackLimits(caches); kind != plan.StackReplace && limits != "" {
 		text += "\n\n" + limits
 	}
-	c.warnings.Add(app.Warning{Title: subject + app.WillBeDown + estimate.Summary(), Text: app.UnlessReplaced + text, Kind: app.DowntimeNotice})
+	c.warnings.Add(app.Warning{
+		Title: subject + app.WillBeDown + estimate.Summary(), Text: app.UnlessReplaced + text, Kind: app.DowntimeNotice,
+		IsOrdinary: estimate.Time <= c.facts.builder.Policy.ClientWait,
+	})
 	return nil
 }
 
@@ -228,7 +231,7 @@ func (f facts) rollbackLimits(caches []string) string {
 	if len(caches) > 0 {
 		all = append(all, fmt.Sprintf("Without a volume, %s may lose what is only in memory in a rollback.", strings.Join(caches, ", ")))
 	}
-	return strings.TrimSpace(strings.Join(all, " ") + f.change.earlyClientsText())
+	return strings.TrimSpace(strings.Join(all, " "))
 }
 
 // hasLocalVolumes reports whether any service mounts an Incus volume, as opposed to a folder in shared storage.

@@ -10,7 +10,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
@@ -111,7 +110,7 @@ func (c Change) weakGateWarnings(all []gatedService) app.Warnings {
 		return app.Warnings{{Title: health.NoCheckTitle, About: names, Text: text, Kind: frequency}}
 	}
 	text := health.RiskToData + "\n  overrides = { " + strings.Join(checks, ", ") + " }"
-	return app.Warnings{{Title: health.NoCheckTitle, About: names, Text: text}}
+	return app.Warnings{{Title: health.NoCheckTitle, About: names, Text: text, Kind: app.ShownOnce}}
 }
 
 // suggestedCheck returns the override to suggest to the user: a page check if the service responds to HTTP, and otherwise a general health check.
@@ -148,20 +147,4 @@ func missingPageWarnings(all []gatedService) (warnings app.Warnings) {
 		}
 	}
 	return warnings
-}
-
-// earlyClientsText returns a sentence about the other stacks that can reach a new version before it has passed its health gate, or "" if there are none.
-func (c Change) earlyClientsText() string {
-	var stacks []string
-	for _, s := range c.Services {
-		if s.Plan.Has(plan.Create, plan.Replace) {
-			stacks = append(stacks, s.Want.Neighbours.Stacks...)
-		}
-	}
-	if len(stacks) == 0 {
-		return ""
-	}
-
-	return fmt.Sprintf(" Over a shared network, %s can reach a new version as soon as it listens.",
-		inventory.Joined(slices.Compact(slices.Sorted(slices.Values(stacks)))))
 }

@@ -45,27 +45,29 @@ type Arguments struct {
 
 // Override holds the settings of a service for which Compose has no key.
 type Override struct {
-	Version    string
-	UpgradeTo  string   // the major version of PostgreSQL to which the data may be upgraded
-	StartEmpty []string // the paths at which the service may start without its previous data
-	Health     *renderer.Health
-	Page       *page.Settings // the HTTP check of a web page during an update; nil if unset
-	Checks     plan.HealthChecks
-	HasTimeout bool          // the user has set Checks.Timeout
-	Interval   time.Duration // Checks.Interval if the user has set it; otherwise 0
-	Stopped    bool          // running = false
-	Config     map[string]string
-	Devices    map[string]map[string]string
+	Version      string
+	UpgradeTo    string   // the major version of PostgreSQL to which the data may be upgraded
+	StartEmpty   []string // the paths at which the service may start without its previous data
+	Health       *renderer.Health
+	Page         *page.Settings // the HTTP check of a web page during an update; nil if unset
+	Checks       plan.HealthChecks
+	HasTimeout   bool          // the user has set Checks.Timeout
+	Interval     time.Duration // Checks.Interval if the user has set it; otherwise 0
+	EarlyClients bool          // see plan.Accepted
+	Stopped      bool          // running = false
+	Config       map[string]string
+	Devices      map[string]map[string]string
 }
 
 // Storage holds the settings of one volume, from the argument `volumes`.
 type Storage struct {
-	UserKey     string // the key in `volumes`, as the user wrote it
-	Size        string
-	Pool        string
-	ImportFrom  string // import_from
-	LocalReason string // the user's reason to keep the volume out of shared storage; empty if unset
-	AcceptData  string // accept_data: lets the stack start on a folder in shared storage that isn't marked as its latest data
+	UserKey      string // the key in `volumes`, as the user wrote it
+	Size         string
+	Pool         string
+	ImportFrom   string // import_from
+	LocalReason  string // the user's reason to keep the volume out of shared storage; empty if unset
+	SharedReason string // the user's reason why the volume may be in shared storage; empty if unset
+	AcceptData   string // accept_data: lets the stack start on a folder in shared storage that isn't marked as its latest data
 }
 
 // FromDocker is the value of import_from that imports the volume which Docker has created for the same Compose project.

@@ -155,6 +155,7 @@ func (p *planner) passOnStrategy() {
 		}
 		s.Want.KeepsRunning = p.keepsRunning(s)
 		s.Want.StaysOpen = s.Want.KeepsRunning && !p.closesPorts(s)
+		s.Want.Role, s.Want.MeetsNewImage = p.roleOf(s), p.meetsNewImage(s)
 		s.Want.RootDisk = p.rootDiskOf(s) // whether a rollback also resets the root disk
 		if isRolled := s.Want.StartsFirst(); isRolled {
 			s = p.withPlan(s)

@@ -44,6 +44,7 @@ func (b appBuilder) desiredState(s compose.Service, image compose.Image) (plan.D
 		App: a, Replicas: app.Replicas{Count: a.Replicas}, Rollout: b.Policy, OnFailure: cmp.Or(b.OnFailure, plan.Undo),
 		OfflineNodes: plan.FailOffline, FollowTag: b.FollowTags, Page: b.pageOf(s), Proxied: b.isProxied(s),
 	}
+	want.Rollout.Accepted.EarlyClients = b.Policy.Accepted.EarlyClients || b.Overrides[s.Name].EarlyClients
 	if len(b.placement.Waiting[s.Name]) > 0 { // some replicas can only run on a lost node
 		want.OfflineNodes = plan.SkipOffline
 	}

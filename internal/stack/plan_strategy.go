@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
@@ -138,7 +139,9 @@ func (c Change) rootDiskOf(s ServiceChange) plan.RootDisk {
 // closesPorts reports whether the published ports of a service that keeps running must be closed during the update. Otherwise, clients could write
 // data that a rollback would discard.
 func (c Change) closesPorts(s ServiceChange) bool {
-	rollbackDiscardsWrites := c.canWriteData(s, map[string]bool{}) || c.rootDiskOf(s) == plan.ResetDisk
+	// A proxy that reads labels names none of its backends, and these may need it in order to start.
+	findsOwnBackends := s.Want.Page.Proxy != page.NoProxy && len(s.Want.App.Container.Options.Docker.Paths) > 0
+	rollbackDiscardsWrites := c.canWriteData(s, map[string]bool{}) || findsOwnBackends || c.rootDiskOf(s) == plan.ResetDisk
 	return c.Strategy.Kind == plan.StackRecreate && !c.movesData() && rollbackDiscardsWrites
 }
 

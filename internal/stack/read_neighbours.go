@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,7 +14,7 @@ import (
 )
 
 // This file finds the services of other stacks, and the Apps, that may exchange data with a service. A restore point only covers its own stack, so a
-// rollback cannot undo writes to a neighbour's data, and it discards what a neighbour has written in the meantime.
+// rollback cannot undo writes to a neighbour's data.
 
 // neighbour is a service of another stack, or a standalone App. A standalone App has no stack, service or networks.
 type neighbour struct {
@@ -21,7 +22,8 @@ type neighbour struct {
 	app            string
 	ports          []app.Published
 	networks       map[string][]string // the neighbour's DNS names, keyed by network
-	isDatabase     bool
+	isDatabase     bool                // including caches and queues
+	hasTables      bool                // it is a database server that an application migrates
 }
 
 // withNeighbours returns a copy of the change in which plan.Request.Neighbours is set for each service.
@@ -52,14 +54,14 @@ func neighboursIn(project inventory.Project, stack string) (all []neighbour) {
 			n.service = r.Summary.Name
 			n.networks = r.Access.Networks
 			n.isDatabase = r.Summary.ImageInfo.Software != "" || compose.IsDatabaseImage(r.Summary.Image)
+			n.hasTables = r.Summary.ImageInfo.Software != ""
 		}
 		all = append(all, n)
 	}
 	return all
 }
 
-// neighboursOf determines how s is connected to the others. When in doubt it includes a neighbour, because an application may have the address of its
-// database in a secret or a volume, where the provider cannot see it.
+// neighboursOf determines how s is connected to the others.
 func (c Change) neighboursOf(s ServiceChange, others []neighbour) (found plan.Neighbours) {
 	acceptsWrites := s.compose.Database || c.canWriteData(s, map[string]bool{})
 	hosts := s.compose.Hosts() // the host names that the service's configuration mentions
@@ -79,22 +81,38 @@ func (c Change) neighboursOf(s ServiceChange, others []neighbour) (found plan.Ne
 			continue
 		}
 
-		stack := fmt.Sprintf("stack %q", other.stack)
-		found.Stacks = append(found.Stacks, stack)
-		if acceptsWrites { // the neighbour could write to this stack's data through the service
-			found.Clients = append(found.Clients, stack)
-			found.OfDatabase = s.compose.Database
+		// A proxy's network has many stacks that never connect to each other, so only the clients of a database are named.
+		if acceptsWrites && s.compose.Database {
+			found.Clients = append(found.Clients, fmt.Sprintf("stack %q", other.stack))
+		} else if acceptsWrites {
+			found.Clients = append(found.Clients, "clients on its shared networks")
 		}
-		if other.isDatabase || slices.ContainsFunc(names, isMentioned) { // the service could write to the neighbour's data
+
+		found.NamesDatabase = found.NamesDatabase || other.isDatabase // its address may be in a secret or a volume
+		if slices.ContainsFunc(names, isMentioned) {
 			found.Stores = append(found.Stores, fmt.Sprintf("the data of %s in stack %q", other.service, other.stack))
+			if other.hasTables {
+				found.Databases = append(found.Databases, other.stack+"/"+other.service)
+			}
 		}
 	}
 
-	// A service that keeps running while the others are updated also keeps its connections, through which clients can still write.
-	if acceptsWrites && s.Want.KeepsRunning && len(s.Want.App.Ports) > 0 {
-		found.Clients = append(found.Clients, "open connections to the ports of "+s.Name)
+	for _, other := range c.Services {
+		if !acceptsWrites || other.Removed() || other.Name == s.Name || !compose.IsTunnelImage(other.Want.App.Image) {
+			continue
+		}
+		found.Tunnels = append(found.Tunnels, "the tunnel "+other.Name)
+		if other.namespaceOwner() == s.namespaceOwner() {
+			found.InNamespace = append(found.InNamespace, "the tunnel "+other.Name)
+		}
 	}
+	found.Databases = sortedUnique(found.Databases)
 	return found
+}
+
+// namespaceOwner returns the name of the instance whose network namespace the service uses.
+func (s ServiceChange) namespaceOwner() string {
+	return cmp.Or(s.Want.App.Container.Options.Network.JoinedInstance, s.Want.App.Name)
 }
 
 // isOwnHostName reports whether name refers to a service of this stack.

@@ -159,11 +159,6 @@ func (f facts) requestOf(order int, s ServiceChange) serviceRequest {
 
 	request := f.prepareVolumes(want, record.CopiedDigests)
 	request.record = record
-	// Other services use this service's network, but it has no health check that shows when the network is ready.
-	if image.Digest != "" && f.builder.withOverrides(*s.compose).LacksTunnelCheck(image) {
-		request.warnings.Addf("VPN without a health check", "the services on the network of %s may start before its tunnel is up, and then connect directly. "+
-			"Give it a health check with a command that passes only when the tunnel works.", s.Name)
-	}
 	return request
 }
 

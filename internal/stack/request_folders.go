@@ -53,6 +53,7 @@ func (f facts) sharedVolumes(wants []plan.Request, remounts []remount) (all []de
 		v := deploy.SharedVolume{Folder: folders[key], DockerName: f.builder.Project.Volume(key).Named, ConfigKey: f.builder.userVolumeName(key)}
 		v.FolderByName = f.builder.folderByName(v.DockerName)
 		v.FormerFolders = f.formerFolders(v.Folder)
+		v.LastFolder = f.lastSharedFolders()[path.Base(v.Folder)]
 		v.Start = f.expectedDataIn(v.Folder, remounts)
 		v.Start.AcceptedMark = f.builder.VolumeSettings[key].AcceptData
 

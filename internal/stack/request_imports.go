@@ -119,8 +119,8 @@ func (f facts) withDataChecks(p storagePlan) storagePlan {
 				"has no files after the import, so the database would start empty", f.stepsToImport(d))
 			i.NeededFolders = append(i.NeededFolders, deploy.Folder{Path: d.folder, Refusal: fmt.Errorf("service %q: %w", d.service, refusal)})
 		} else if _, exists := f.deployed.volumes[d.storageName()]; d.inStackVolume() && !exists {
-			p.warnings.Addf(notImportedTitle, "the database of service %s starts empty, because no import fills %s. If it has data in Docker, %s.",
-				d.service, d.containerPath, f.stepsToImport(d))
+			p.refusal = cmp.Or(p.refusal, refuse("the database of service %[1]s would start empty, because no import fills %[2]s. If it has data in "+
+				"Docker, %[3]s. Otherwise set overrides = { %[1]q = { start_empty = [%[2]q] } }", d.service, d.containerPath, f.stepsToImport(d)))
 		}
 	}
 	return p

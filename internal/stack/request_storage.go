@@ -73,6 +73,7 @@ func (f facts) planStorage(wants []plan.Request, remounts []remount) (p storageP
 			}
 		}
 	}
+	p.refusal = f.checkFirstUses(wants)
 	return f.withDataChecks(p)
 }
 
@@ -81,6 +82,9 @@ func (f facts) planStorage(wants []plan.Request, remounts []remount) (p storageP
 func (f facts) checkVolumeKey(key string, mounted map[string]renderer.Volume) error {
 	if s := f.builder.VolumeSettings[key]; s.AcceptData != "" && !f.builder.storageChoices[key].isShared && len(f.imageErrors) == 0 {
 		return refuse("volumes has accept_data for %q, which is not in shared storage. Remove it", s.UserKey)
+	}
+	if s, choice := f.builder.VolumeSettings[key], f.builder.storageChoices[key]; s.SharedReason != "" && choice.why != "" && !choice.isShared {
+		return refuse("volumes has shared for %q, but that volume is local, because %s. Remove it", s.UserKey, choice.why)
 	}
 	if mounted[key].Common != nil || f.builder.storageChoices[key].isShared || len(f.imageErrors) > 0 {
 		return nil
@@ -141,8 +145,8 @@ func (f facts) planVolume(v renderer.Volume, s importSource, remounts []remount)
 			Volume: v, From: s.ImportFrom, Subfolder: s.targetFolder, AdoptRoot: s.adoptedRoot, VolumeExists: exists,
 		}, s.UserKey)
 	case f.deployed.isUnfinishedImport(stored):
-		p.warnings.Addf("Import is unfinished", "volume %s has what the import of a failed update has copied, which may be outdated or incomplete. "+
-			"To copy again, set import_from. To start empty, give the volume another name.", name)
+		p.refusal = refuse("volume %s has what the import of a failed update has copied, which may be outdated or incomplete. "+
+			"To copy again, set import_from. To start empty, give the volume another name", name)
 	// An existing volume is never overwritten. Warn if it is a leftover that no service mounts now, or was not filled from this source.
 	case exists && s.ImportFrom != "" &&
 		(f.builder.volumeKeys.isUnmounted[name] || !strings.Contains(stored.Config[app.KeyImported], "from "+s.ImportFrom+" at ")):

@@ -85,15 +85,16 @@ type Settings struct {
 	// stopped one, and fail to move it back.
 	HidesReady bool `json:"hides_ready,omitempty"`
 
-	// An instance keeps its launcher when the provider is upgraded, so the next three fields record which features that launcher supports.
+	// An instance keeps its launcher when the provider is upgraded, so the next four fields record which features that launcher supports.
 	//
 	// TakesTurns is set if the launcher has the subcommand Check, with which the health gate and the watcher take turns at the health check.
 	TakesTurns bool `json:"takes_turns,omitempty"`
 	// HeedsFence is set if the launcher obeys FenceVariable.
 	HeedsFence bool `json:"heeds_fence,omitempty"`
-	// HoldsRelays is set if the launcher's copy on the server supports two requests during an update: to forward closed ports for new instances
-	// (ClosedKey), and to make clients wait (WaitKey) also on ports that an Incus proxy relays without NAT.
+	// HoldsRelays is set if the launcher's copy on the server can make clients wait (WaitKey) also on ports that an Incus proxy relays without NAT.
 	HoldsRelays bool `json:"holds_relays,omitempty"`
+	// HeedsHold is set if the watcher obeys HoldKey.
+	HeedsHold bool `json:"heeds_hold,omitempty"`
 	Options
 }
 

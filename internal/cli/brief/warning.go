@@ -26,7 +26,7 @@ var (
 var dataLossTitles = []string{
 	"Data will be restored", "Root disk will be replaced", "The renamed resource starts without data", "The new resource starts without data",
 	"Old copy is deleted", "Node is given up", "Changes to a file are lost", "Data is not copied to the folder", "Data is not copied to the volume",
-	"Volume will start empty", "Interrupted update", app.GoneTitle, app.DeletedFileTitle,
+	"Volume will start empty", "Volume starts empty", "Data not restored", "Interrupted update", app.GoneTitle, app.DeletedFileTitle,
 }
 
 // MessageOf converts a diagnostic to a Message. If the diagnostic has a resource address, the redundant resource name is removed from its text.
@@ -43,7 +43,10 @@ func MessageOf(d terraform.Diagnostic) Message {
 func (m Message) IsHeldUpdate() bool { return m.Title == app.HeldTitle || m.Title == app.WaitsTitle }
 
 // IsDataLoss reports whether the message says that data is deleted, overwritten or left behind.
-func (m Message) IsDataLoss() bool { return slices.Contains(dataLossTitles, m.Title) }
+func (m Message) IsDataLoss() bool {
+	// The provider merges some warnings into another one, as a paragraph that begins with their title.
+	return slices.ContainsFunc(dataLossTitles, func(title string) bool { return m.Title == title || strings.Contains(m.Text, "\n\n"+title+": ") })
+}
 
 // IsDowntime reports whether the message describes the downtime of an update.
 func (m Message) IsDowntime() bool {
@@ -52,10 +55,7 @@ func (m Message) IsDowntime() bool {
 
 // addWarning adds a warning to the resource. Routine warnings are merged into the summary or the notes, and the others are kept in Warnings.
 func (r *Resource) addWarning(m Message) {
-	// The provider merges some warnings into another one, as a paragraph that begins with their title.
-	hasParagraph := func(title string) bool { return strings.Contains(m.Text, "\n\n"+title+": ") }
-	r.IsDestructive = r.IsDestructive || m.IsDataLoss() || slices.ContainsFunc(dataLossTitles, hasParagraph)
-
+	r.IsDestructive = r.IsDestructive || m.IsDataLoss()
 	r.isRisky = r.isRisky || m.Title == app.UnprotectedTitle || m.Title == app.ExposedTitle
 
 	switch {

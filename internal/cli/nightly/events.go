@@ -76,7 +76,7 @@ func (n *jobRun) runTerraform(ctx context.Context, variables []string, arguments
 }
 
 // runAndRecord runs a plan or an apply, logs its output, and records the resources that it changes. It records a problem for each error, suspect
-// update and destroyed resource, and for each warning of an apply about lost data. ok reports whether Terraform has succeeded.
+// update and destroyed resource, and for each warning of an apply that needs attention. ok reports whether Terraform has succeeded.
 func (n *jobRun) runAndRecord(ctx context.Context, variables []string, arguments ...string) (all terraform.Events, ok bool) {
 	fmt.Fprintf(n.log, "%s%s: terraform %s\n", app.NightHeading, time.Now().Format(time.DateTime), strings.Join(arguments, " "))
 	output, failure := n.runTerraform(ctx, variables, append(arguments, "-json", "-input=false", "-lock-timeout=10m")...)
@@ -87,7 +87,7 @@ func (n *jobRun) runAndRecord(ctx context.Context, variables []string, arguments
 
 		isDone := e.Type == "apply_complete" && e.Hook.IsChange()
 		switch {
-		case e.IsError(), isSuspectUpdate(e.Diagnostic), arguments[0] == "apply" && brief.MessageOf(e.Diagnostic).IsDataLoss():
+		case e.IsError(), isSuspectUpdate(e.Diagnostic), arguments[0] == "apply" && needsAttention(e.Diagnostic):
 			n.addProblem(formatDiagnostic(e.Diagnostic))
 		case isDone && e.Hook.Action == "delete":
 			n.addProblem(e.Hook.Resource.Addr + ": Destroyed\nThis night has destroyed it.")
@@ -105,4 +105,12 @@ func (n *jobRun) runAndRecord(ctx context.Context, variables []string, arguments
 			"Read them in the folder logs, or at the remote service.")
 	}
 	return all, failure == ""
+}
+
+// needsAttention reports whether a diagnostic of `terraform apply` belongs in the report. An ordinary update has no warnings, so all that arise while
+// a resource changes count. Of the plan before it, only losses count, because the last plan of the night repeats the other warnings.
+func needsAttention(d terraform.Diagnostic) bool {
+	m := brief.MessageOf(d)
+	isGoodNews := m.Title == "Rehearsal passed" || m.Title == "Drill passed"
+	return m.IsDataLoss() || (strings.Contains(d.Summary, " (apply of ") && !isGoodNews)
 }

@@ -42,7 +42,7 @@ func forwardDNS(own, server netip.Addr, former []netip.Addr) error {
 				loadDestination, equals(address.AsSlice()), loadDestinationPort, equals(portBytes(53)), dnatTo(server)))
 		}
 	}
-	return nftChain{"dns", "nat", unix.NF_INET_LOCAL_OUT}.setRules(rules...)
+	return nftChain{name: "dns", kind: "nat", hook: unix.NF_INET_LOCAL_OUT}.setRules(rules...)
 }
 
 // writeResolvConf sets up DNS forwarding and writes /etc/resolv.conf. With Settings.DockerDNS, the file lists dockerDNS instead of the bridge's address.

@@ -89,7 +89,7 @@ func (t keepAliveResetter) startRound(round int) error {
 	markOf := func(round int) int { return (1 + round%15) << t.shift } // cycles through 1 to 15, because 0 means no mark
 	previousMark, currentMark := markOf(round), markOf(round+1)
 
-	return nftChain{t.name, "filter", unix.NF_INET_LOCAL_IN}.setRules(
+	return nftChain{name: t.name, kind: "filter", hook: unix.NF_INET_LOCAL_IN}.setRules(
 		// Mark each new connection.
 		slices.Concat(loadConnState, equals(nativeUint32(stateNew)), loadConnMark,
 			maskAndXor(^mask, currentMark), setConnMark),
@@ -101,5 +101,5 @@ func (t keepAliveResetter) startRound(round int) error {
 
 // disable removes the rules, so that no more connections are reset.
 func (t keepAliveResetter) disable() {
-	_ = nftChain{t.name, "filter", unix.NF_INET_LOCAL_IN}.setRules() // succeeds if startRound did
+	_ = nftChain{name: t.name, kind: "filter", hook: unix.NF_INET_LOCAL_IN}.setRules() // succeeds if startRound did
 }

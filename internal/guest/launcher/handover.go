@@ -29,9 +29,9 @@ import (
 const siblingTTL = time.Hour
 
 var (
-	handoverChain = nftChain{"handover", "nat", unix.NF_INET_PRE_ROUTING} // forwards new connections to a sibling
-	arrivalChain  = nftChain{"arrivals", "filter", unix.NF_INET_LOCAL_IN} // marks the connections that a sibling has forwarded
-	replyChain    = nftChain{"answers", "route", unix.NF_INET_LOCAL_OUT}  // copies that mark to the replies, which selects their route
+	handoverChain = nftChain{name: "handover", kind: "nat", hook: unix.NF_INET_PRE_ROUTING} // forwards new connections to a sibling
+	arrivalChain  = nftChain{name: "arrivals", kind: "filter", hook: unix.NF_INET_LOCAL_IN} // marks the connections that a sibling has forwarded
+	replyChain    = nftChain{name: "answers", kind: "route", hook: unix.NF_INET_LOCAL_OUT}  // copies that mark to the replies, which selects their route
 )
 
 // handover records the firewall rules and routes that have been installed.

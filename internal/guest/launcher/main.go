@@ -117,8 +117,11 @@ func start(s launcher.Settings) error {
 		warnOnError("ask Incus for restarts", askForRestarts())
 	}
 	mountErr := mountNestedDisks() // mounts the disks that lie inside other disks; must come before the first health check
+	hasWatcher := false
 	if s.HasWatcher {
-		warnOnError("start the health checks", startWatcher())
+		err := startWatcher()
+		warnOnError("start the health checks", err)
+		hasWatcher = err == nil
 	}
 
 	delayCrashLoop()
@@ -154,6 +157,12 @@ func start(s launcher.Settings) error {
 	if !s.Stdin {
 		if err := closeInput(); err != nil {
 			return fmt.Errorf("could not close the input: %w", err)
+		}
+	}
+
+	if hasWatcher && s.HeedsHold {
+		if err := awaitHold(); err != nil {
+			return err
 		}
 	}
 

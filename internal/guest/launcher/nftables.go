@@ -19,6 +19,7 @@ import (
 type nftChain struct {
 	name, kind string
 	hook       int
+	hasIPv6    bool // the chain sees the packets of both IP versions
 }
 
 // setRules creates the chain if necessary, and atomically replaces its rules. An empty chain is not deleted, because existing connections keep their
@@ -27,13 +28,16 @@ func (c nftChain) setRules(rules ...[]byte) error {
 	const table, nft = "launcher", unix.NFNL_SUBSYS_NFTABLES << 8
 	// These are netfilter headers (struct nfgenmsg): a family, a version, and two bytes that name the subsystem of a batch.
 	batchHeader := []byte{0, 0, 0, unix.NFNL_SUBSYS_NFTABLES}
-	ipv4Header := []byte{unix.NFPROTO_IPV4, 0, 0, 0}
-	chainAddress := slices.Concat(ipv4Header, stringField(unix.NFTA_RULE_TABLE, table), stringField(unix.NFTA_RULE_CHAIN, c.name))
+	header := []byte{unix.NFPROTO_IPV4, 0, 0, 0}
+	if c.hasIPv6 {
+		header[0] = unix.NFPROTO_INET
+	}
+	chainAddress := slices.Concat(header, stringField(unix.NFTA_RULE_TABLE, table), stringField(unix.NFTA_RULE_CHAIN, c.name))
 
 	all := [][]byte{
 		netlinkMessage(unix.NFNL_MSG_BATCH_BEGIN, batchHeader),
-		netlinkMessage(nft|unix.NFT_MSG_NEWTABLE, ipv4Header, stringField(unix.NFTA_TABLE_NAME, table)),
-		netlinkMessage(nft|unix.NFT_MSG_NEWCHAIN, ipv4Header, stringField(unix.NFTA_CHAIN_TABLE, table), stringField(unix.NFTA_CHAIN_NAME, c.name),
+		netlinkMessage(nft|unix.NFT_MSG_NEWTABLE, header, stringField(unix.NFTA_TABLE_NAME, table)),
+		netlinkMessage(nft|unix.NFT_MSG_NEWCHAIN, header, stringField(unix.NFTA_CHAIN_TABLE, table), stringField(unix.NFTA_CHAIN_NAME, c.name),
 			stringField(unix.NFTA_CHAIN_TYPE, c.kind),
 			nestedField(unix.NFTA_CHAIN_HOOK, numberField(unix.NFTA_HOOK_HOOKNUM, c.hook), numberField(unix.NFTA_HOOK_PRIORITY, 0))),
 		netlinkMessage(nft|unix.NFT_MSG_DELRULE, chainAddress), // without a rule's handle, this deletes all rules of the chain
@@ -60,9 +64,20 @@ var (
 	loadDestination     = loadPayload(unix.NFT_PAYLOAD_NETWORK_HEADER, 16, 4)
 	loadDestinationPort = loadPayload(unix.NFT_PAYLOAD_TRANSPORT_HEADER, 2, 2)
 	loadFirstBytes      = loadPayload(innerHeader, 0, 4)
-	loadInputDevice     = expression("meta", numberField(unix.NFTA_META_DREG, unix.NFT_REG_1), numberField(unix.NFTA_META_KEY, unix.NFT_META_IIF))
+	loadTTL             = loadPayload(unix.NFT_PAYLOAD_NETWORK_HEADER, 8, 1)
+	loadHopLimit        = loadPayload(unix.NFT_PAYLOAD_NETWORK_HEADER, 7, 1)
+	loadInputDevice     = loadMeta(unix.NFT_META_IIF)
+	loadOutputDevice    = loadMeta(unix.NFT_META_OIF)
+	loadConnDirection   = expression("ct", numberField(unix.NFTA_CT_DREG, unix.NFT_REG_1), numberField(unix.NFTA_CT_KEY, unix.NFT_CT_DIRECTION))
 	loadConnState       = expression("ct", numberField(unix.NFTA_CT_DREG, unix.NFT_REG_1), numberField(unix.NFTA_CT_KEY, unix.NFT_CT_STATE))
 	loadConnMark        = expression("ct", numberField(unix.NFTA_CT_DREG, unix.NFT_REG_1), numberField(unix.NFTA_CT_KEY, unix.NFT_CT_MARK))
+)
+
+// These expressions let a rule continue only for some packets.
+var (
+	isIPv4  = slices.Concat(loadMeta(unix.NFT_META_NFPROTO), equals([]byte{unix.NFPROTO_IPV4}))
+	isIPv6  = slices.Concat(loadMeta(unix.NFT_META_NFPROTO), equals([]byte{unix.NFPROTO_IPV6}))
+	isReply = slices.Concat(loadConnDirection, equals([]byte{1})) // the packet goes to the side that has opened the connection
 )
 
 // These expressions are actions. The first two store the register as a mark.
@@ -70,7 +85,31 @@ var (
 	setConnMark     = expression("ct", numberField(unix.NFTA_CT_SREG, unix.NFT_REG_1), numberField(unix.NFTA_CT_KEY, unix.NFT_CT_MARK))
 	setPacketMark   = expression("meta", numberField(unix.NFTA_META_SREG, unix.NFT_REG_1), numberField(unix.NFTA_META_KEY, unix.NFT_META_MARK))
 	rejectWithReset = expression("reject", numberField(unix.NFTA_REJECT_TYPE, unix.NFT_REJECT_TCP_RST))
+	drop            = verdict(0)
+	accept          = verdict(1)
 )
+
+// verdict ends the chain with one of netfilter's codes.
+func verdict(code int) []byte {
+	data := nestedField(unix.NFTA_IMMEDIATE_DATA, nestedField(unix.NFTA_DATA_VERDICT, numberField(unix.NFTA_VERDICT_CODE, code)))
+	return expression("immediate", numberField(unix.NFTA_IMMEDIATE_DREG, unix.NFT_REG_VERDICT), data)
+}
+
+func loadMeta(key int) []byte {
+	return expression("meta", numberField(unix.NFTA_META_DREG, unix.NFT_REG_1), numberField(unix.NFTA_META_KEY, key))
+}
+
+func hasProtocol(number byte) []byte {
+	return slices.Concat(loadMeta(unix.NFT_META_L4PROTO), equals([]byte{number}))
+}
+
+// hasTCPFlags matches the TCP packets in which, of the flags in mask, exactly those in set are set.
+func hasTCPFlags(mask, set byte) []byte {
+	const offset = 12 // of the four bytes whose second has the flags
+	keep := int(binary.NativeEndian.Uint32([]byte{0, mask, 0, 0}))
+	return slices.Concat(hasProtocol(unix.IPPROTO_TCP), loadPayload(unix.NFT_PAYLOAD_TRANSPORT_HEADER, offset, 4), maskAndXor(keep, 0),
+		equals([]byte{0, set, 0, 0}))
+}
 
 // loadPayload loads length bytes of a packet, starting at offset in the given header.
 func loadPayload(header, offset, length int) []byte {

@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -24,13 +23,8 @@ import (
 // firewall rules that the provider requests through the instance's tags while an update has the instance's published ports out of service:
 //   - A wait (launcher.Wait) makes clients retry instead of getting "connection refused".
 //   - A hold does the same for a port that a relay serves, that is, an Incus proxy device without NAT.
-//   - The rules for closed ports (launcher.ClosedPorts) admit only instances that are in their health gate.
 //
 // Package nat generates the nft scripts.
-
-// renewalInterval is how often the rules for closed ports are rewritten. It is also the longest time for which they are missing after the firewall was
-// flushed.
-const renewalInterval = nat.ClosedLifetime / 6
 
 // relayLag is how long a relay may outlive its container. Incus 7.0 stops the relay after LXC's hooks have run, one of which sleeps for half a second.
 const relayLag = 2 * time.Second
@@ -66,23 +60,17 @@ func followInstance(folder string, ended <-chan struct{}) error {
 	}
 
 	instance, isComplete := read()
-	rules := serverRules{id: strconv.Itoa(os.Getpid()), waitTag: instance.Wait} // ignore a wait that is left from an earlier start
-	defer rules.removeAll()
+	rules := serverRules{waitTag: instance.Wait} // ignore a wait that is left from an earlier start
+	defer rules.endHold(relayLag)
 
 	for {
 		if isComplete {
 			rules.update(instance)
 		}
 
-		var renewal <-chan time.Time
-		if rules.hasClosedRules {
-			renewal = time.After(time.Until(rules.renewedAt.Add(renewalInterval)))
-		}
 		select {
 		case <-ended:
 			return nil
-		case <-renewal:
-			rules.writeClosedRules()
 		case <-changes:
 			instance, isComplete = read()
 		}
@@ -111,25 +99,13 @@ func watchFolder(folder string) (<-chan os.Signal, error) {
 
 // serverRules records which rules are installed on the server for one instance.
 type serverRules struct {
-	id             string         // distinguishes this instance's chains from those of other instances
-	waitTag        string         // value of launcher.WaitKey for the last wait that was started
-	hold           *launcher.Wait // the active hold, or nil; see nat.HoldScript
-	closedPortsTag string         // value of launcher.ClosedKey that is in effect, or ""
-	hasNAT         bool           // the instance had a proxy device with NAT at the last update
-	hasClosedRules bool           // stays true if deleting the rules fails, so that the deletion is retried
-	renewedAt      time.Time      // when the rules for closed ports were last written
+	waitTag string         // value of launcher.WaitKey for the last wait that was started
+	hold    *launcher.Wait // the active hold, or nil; see nat.HoldScript
+	hasNAT  bool           // the instance had a proxy device with NAT at the last update
 }
 
 // update brings the rules in line with the instance's configuration.
 func (r *serverRules) update(instance nat.Instance) {
-	if instance.ClosedPorts != r.closedPortsTag {
-		r.closedPortsTag = instance.ClosedPorts
-		r.writeClosedRules()
-		if r.closedPortsTag != "" && filtersBridges() {
-			logRuleError(enableHairpin(instance.Interface))
-		}
-	}
-
 	// When the instance gets a NAT port, install the rules with which services on the same bridge can reach it. This also restores them after a
 	// firewall flush, because the provider repairs a flush by removing the proxy devices and adding them again.
 	if instance.HasNAT && !r.hasNAT && !filtersBridges() {
@@ -144,12 +120,6 @@ func (r *serverRules) update(instance nat.Instance) {
 	if !instance.HasRelay {
 		r.endHold(10 * time.Millisecond) // at once, because the relay is gone
 	}
-}
-
-// removeAll removes the rules after the container has exited.
-func (r *serverRules) removeAll() {
-	r.endHold(relayLag)
-	r.update(nat.Instance{}) // an empty configuration requests no rules
 }
 
 // endHold makes the active hold expire after the given time, so that clients can reach the next instance's relay.
@@ -175,40 +145,10 @@ func (r *serverRules) beginWait(wait launcher.Wait, hasRelay bool) {
 	}
 }
 
-// writeClosedRules installs or renews the rules for closed ports, and deletes the flows that began before those rules. If no ports are closed, it removes
-// the rules.
-func (r *serverRules) writeClosedRules() {
-	r.renewedAt = time.Now()
-	closed, isValid := launcher.ParseClosedPorts(r.closedPortsTag)
-	if !isValid {
-		err := runNft(nat.EndClosedScript(r.id))
-		r.hasClosedRules = err != nil
-		logRuleError(err)
-		return
-	}
-
-	r.hasClosedRules = true
-	logRuleError(runNft(nat.ClosedScript(r.id, closed, r.renewedAt)))
-
-	var stale []trackedFlow
-	logRuleError(eachFlow(func(f trackedFlow) {
-		if nat.MissesClosedPort(closed, f.Flow) {
-			stale = append(stale, f)
-		}
-	}))
-	logRuleError(deleteFlows(stale))
-}
-
 // filtersBridges reports whether traffic within the server's bridges passes through its firewall (br_netfilter).
 func filtersBridges() bool {
 	setting, _ := os.ReadFile("/proc/sys/net/bridge/bridge-nf-call-iptables")
 	return strings.TrimSpace(string(setting)) == "1"
-}
-
-// enableHairpin lets the bridge send a packet back out through the device that it came from. If bridges are filtered, an instance needs this to reach its
-// own published port. Incus enables it only for an open port, not for a closed one.
-func enableHairpin(device string) error {
-	return os.WriteFile(filepath.Join("/sys/class/net", filepath.Base(device), "brport/hairpin_mode"), []byte("1"), 0)
 }
 
 func runNft(script string) error {

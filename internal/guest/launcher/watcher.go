@@ -76,6 +76,7 @@ func runWatcher(s launcher.Settings) {
 	go exitOnSIGTERM()
 	go watchConfig(w.syncNeeded.wake)
 	go w.syncWithIncus()
+	w.syncNeeded.wake() // the program waits for the first read
 
 	<-w.watchChanged // the Watch has been read for the first time
 	go w.exchangeBeacons()
@@ -108,11 +109,13 @@ func (w *watcher) watchAndStatus() (launcher.Watch, launcher.Status) {
 	return w.watch, w.status
 }
 
-// syncWithIncus reads the Watch from Incus and reports the ready state, each time that syncNeeded fires. The state is reported repeatedly, because Incus
+// syncWithIncus reads the Hold and the Watch from Incus and reports the ready state, each time that syncNeeded fires. The state is reported repeatedly, because Incus
 // forgets it when it restarts, and a write by an apply may undo it.
 func (w *watcher) syncWithIncus() {
 	lastText := "no Watch has this text" // so that the first read counts as a change, even if the tag is empty
+	var filter holdFilter
 	for range w.syncNeeded {
+		holdErr := filter.sync(w.syncNeeded.wake)
 		text, err := readTag(launcher.WatchKey)
 		if err == nil && text != lastText {
 			lastText = text
@@ -126,7 +129,7 @@ func (w *watcher) syncWithIncus() {
 		_, status := w.watchAndStatus()
 		// HidesReady is set where `incus cluster restore` would mistake a ready instance for a stopped one.
 		isReady := status == launcher.Healthy && !w.HidesReady
-		if errors.Join(err, reportReady(isReady)) != nil {
+		if errors.Join(holdErr, err, reportReady(isReady)) != nil {
 			time.AfterFunc(5*time.Second, w.syncNeeded.wake)
 		}
 		time.Sleep(shortDelay) // an apply writes several tags in a row

@@ -92,6 +92,9 @@ func (s *Server) getFile(r *http.Request) (reply, error) {
 	if at == launcher.HealthFile {
 		found = i.healthFile()
 	}
+	if at == launcher.HoldFile && i.Running() {
+		found = &file{kind: "file", mode: 0o644, content: []byte(i.Config[launcher.HoldKey])}
+	}
 	if at == "/" {
 		found = &file{kind: "directory", mode: 0o755}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
@@ -37,7 +38,8 @@ func (s *Server) PortLeadsTo(member, protocol, address string, port int) string 
 		devices := s.devicesOf(i)
 		for name, device := range devices {
 			reaches := slices.ContainsFunc(app.Listeners(device), to.Overlaps) && (device["nat"] != "true" || !to.Address.IsLoopback())
-			if reaches && i.Running() && i.Location == orDefault(member, "none") && i.proxies[name] > latest {
+			isHeld := device["nat"] == "true" && launcher.ParseHold(i.Config[launcher.HoldKey]).Blocks
+			if reaches && !isHeld && i.Running() && i.Location == orDefault(member, "none") && i.proxies[name] > latest {
 				winner, latest = i.Name, i.proxies[name]
 			}
 		}

@@ -35,6 +35,8 @@ type Connection struct {
 	Names  Names
 	// ChecksHealth makes each plan run the health checks, and RepeatsNotes makes it repeat what it says once.
 	ChecksHealth, RepeatsNotes bool
+	// DescribesUpdates is the value of app.DescribeVariable.
+	DescribesUpdates bool
 
 	gauged       sync.Map // the pools that FullPools has read
 	drainChecked atomic.Bool

@@ -31,6 +31,7 @@ var titles = []struct {
 	{recovery.ErrRestore, "Restore failed"},
 	{rollout.ErrRollbackFailed, "Rollback failed"},
 	{rollout.ErrRolledBack, "Rolled back"},
+	{rollout.ErrNotRolledBack, "New version fails, and stays"},
 	{health.ErrExited, "Main process exited"},
 	{rollout.ErrGate, "Health check timed out"},
 	{rollout.ErrSettle, "Unhealthy after promotion"},

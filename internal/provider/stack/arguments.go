@@ -166,6 +166,7 @@ func (d *argumentReader) readOverride(ctx context.Context, name string, m overri
 	var r argument.Reader
 
 	o := stack.Override{Version: m.Version.ValueString(), Config: r.Texts("config", m.Config), HasTimeout: argument.HasTimeout(m.Health)}
+	o.EarlyClients = m.EarlyClients.ValueBool()
 	o.UpgradeTo = m.UpgradeTo.ValueString()
 	o.StartEmpty = r.List("start_empty", m.StartEmpty)
 	o.Health, o.Checks = r.Health(ctx, m.Health)

@@ -166,6 +166,9 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	resp.Diagnostics.Append(diags...)
 	resp.Diagnostics.Append(r.checkUndecided(ctx, change, next.OccasionOf(state == nil, !unchanged))...)
 
+	if r.Connection.Known() && !r.Connection.DescribesUpdates {
+		warnings = warnings.WithoutRoutine()
+	}
 	shown, diags := r.NotesFilter(req, resp).Filter(ctx, warnings)
 	resp.Diagnostics.Append(slices.Concat(diags, outcome.Warnings(noun, draft.Input.Name, shown), r.healthWarnings(ctx, change, memory))...)
 }

@@ -84,19 +84,20 @@ func (m *model) upgradesDatabase() bool {
 
 // overrideModel is one element of the argument `overrides`.
 type overrideModel struct {
-	Skip        types.Bool   `tfsdk:"skip"`
-	Image       types.String `tfsdk:"image"`
-	Running     types.Bool   `tfsdk:"running"`
-	OnUnhealthy types.String `tfsdk:"on_unhealthy"`
-	Ignore      types.List   `tfsdk:"ignore"`
-	Version     types.String `tfsdk:"version"`
-	UpgradeTo   types.String `tfsdk:"upgrade_to"`
-	ShareSafe   types.String `tfsdk:"share_safe"`
-	StartEmpty  types.List   `tfsdk:"start_empty"`
-	Health      types.Object `tfsdk:"health"`
-	Page        types.Object `tfsdk:"page"`
-	Config      types.Map    `tfsdk:"config"`
-	Devices     types.Map    `tfsdk:"devices"`
+	Skip         types.Bool   `tfsdk:"skip"`
+	Image        types.String `tfsdk:"image"`
+	Running      types.Bool   `tfsdk:"running"`
+	OnUnhealthy  types.String `tfsdk:"on_unhealthy"`
+	Ignore       types.List   `tfsdk:"ignore"`
+	Version      types.String `tfsdk:"version"`
+	UpgradeTo    types.String `tfsdk:"upgrade_to"`
+	ShareSafe    types.String `tfsdk:"share_safe"`
+	EarlyClients types.Bool   `tfsdk:"early_clients"`
+	StartEmpty   types.List   `tfsdk:"start_empty"`
+	Health       types.Object `tfsdk:"health"`
+	Page         types.Object `tfsdk:"page"`
+	Config       types.Map    `tfsdk:"config"`
+	Devices      types.Map    `tfsdk:"devices"`
 }
 
 func optionalString(description string) schema.StringAttribute {
@@ -251,6 +252,7 @@ func overridesAttribute() schema.Attribute {
 				Optional: true, ElementType: types.StringType,
 				MarkdownDescription: "Keys to leave out, such as `network_mode`, or paths of mounts in the container, such as `/var/run/docker.sock`.",
 			},
+			"early_clients": schema.BoolAttribute{Optional: true, MarkdownDescription: "Like `rollout.early_clients`, for this service alone."},
 			"start_empty": schema.ListAttribute{
 				Optional: true, ElementType: types.StringType,
 				MarkdownDescription: "Paths in the container that may get an [empty volume](../guides/storage.md#a-path-gets-another-volume), " +

@@ -25,6 +25,7 @@ type volumeModel struct {
 	Size       types.String `tfsdk:"size"`
 	Pool       types.String `tfsdk:"pool"`
 	ImportFrom types.String `tfsdk:"import_from"`
+	Shared     types.String `tfsdk:"shared"`
 	Local      types.String `tfsdk:"local"`
 	ShareSafe  types.String `tfsdk:"share_safe"`
 	AcceptData types.String `tfsdk:"accept_data"`
@@ -41,6 +42,7 @@ func volumesAttribute() schema.Attribute {
 			},
 			"pool":       optionalString("Storage pool in which the volume is created. Defaults to `storage_pool`."),
 			"local":      optionalString("Why the volume must stay out of `shared_storage`. Its services then run on the node with the local volumes."),
+			"shared":     optionalString("Why the volume may be in [`shared_storage`](../guides/storage.md#shared-storage), where rollbacks don't restore it."),
 			"share_safe": optionalString("Why [several instances](../guides/replicas.md#replicas-that-share-data) may write to the volume."),
 			"accept_data": optionalString(
 				"Uses a folder in `shared_storage` that has [another mark](../guides/storage.md#whose-data-a-folder-has) than the stack " +
@@ -72,6 +74,7 @@ func (d *argumentReader) readVolumes(ctx context.Context) {
 
 		s := stack.Storage{UserKey: name, Size: settings.Size.ValueString(), Pool: settings.Pool.ValueString(), ImportFrom: settings.ImportFrom.ValueString()}
 		s.LocalReason = settings.Local.ValueString()
+		s.SharedReason = settings.Shared.ValueString()
 		s.AcceptData = settings.AcceptData.ValueString()
 		d.Input.ShareSafe[key] = settings.ShareSafe.ValueString()
 		if other, duplicate := d.VolumeSettings[key]; duplicate {

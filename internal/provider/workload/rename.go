@@ -246,7 +246,8 @@ func (r *Lifecycle) takeOverData(ctx context.Context, planned tftypes.Value) (af
 
 	renamed, err := operation.Rename(ctx, r.Connection.Engine, renaming)
 	if renamed {
-		afterFailure.AddWarning("Data is renamed", fmt.Sprintf("%s %q has the data of %q now. To undo that, set name = %[3]q and renamed_from = %[2]q.",
+		afterFailure.AddWarning("Data is renamed", fmt.Sprintf("%s %q has the volumes of %q now, except for folders in shared storage. "+
+			"To undo that, set name = %[3]q and renamed_from = %[2]q.",
 			r.Noun, renaming.To, renaming.From))
 	}
 	return afterFailure, r.DiagnoseResult(ctx, renaming.To, nil, err)

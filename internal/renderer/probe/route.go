@@ -146,7 +146,7 @@ func (p *Prober) connectDirect(ctx context.Context, address string, port int) (n
 	defer cancel()
 	dial := p.Direct
 	if dial == nil {
-		dial = (&net.Dialer{}).DialContext
+		dial = (&net.Dialer{Control: sendAsInsider}).DialContext
 	}
 	conn, err := dial(ctx, "tcp", net.JoinHostPort(address, strconv.Itoa(port)))
 	switch {

@@ -145,9 +145,10 @@ func (s *Setup) addWatcher(spec renderer.Spec, settings *launcher.Settings) {
 	}
 
 	settings.HasWatcher = true
-	// An instance keeps its launcher when the provider is upgraded, so the next two fields tell later applies what this launcher can do.
+	// An instance keeps its launcher when the provider is upgraded, so the next three fields tell later applies what this launcher can do.
 	settings.TakesTurns = true              // it keeps an update's health check and the watcher's from running at the same time
 	settings.HeedsFence = s.App.IsService() // it won't start the program if the stack was moved elsewhere while this node was offline
+	settings.HeedsHold = true
 	settings.HaltSignal = s.stopSignal(spec)
 	// Don't report an instance as ready if an evacuation may move it: `incus cluster restore` would mistake it for a stopped one, and not move it back.
 	settings.HidesReady = s.Site.Mode == fleet.Cluster && configValue(s.Site, spec, "cluster.evacuate") != "stop"

@@ -114,7 +114,7 @@ func implicitVersionProblems(ctx context.Context, e *rollout.Engine, a rollout.P
 func mayConvertData(e *rollout.Engine, a rollout.Planned) bool {
 	var record Record
 	record.RecordDevices(a.Seen)
-	writesToOtherStacks := len(a.Want.Neighbours.Stores) > 0
+	writesToOtherStacks := len(a.Want.Neighbours.Stores) > 0 || a.Want.Neighbours.NamesDatabase
 	if record.HasData(a.Want.App) || writesToOtherStacks {
 		return true
 	}

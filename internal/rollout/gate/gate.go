@@ -5,6 +5,7 @@ package gate
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -22,7 +23,6 @@ type Gate struct {
 	Checker   *health.Checker
 	Instances *instance.Client
 	Schedule  *schedule.App // coordinates the start with the other Apps of the rollout
-	Warn      func(title, format string, args ...any)
 }
 
 // Limits specifies for how long an instance must be healthy, and how much time and how many restarts it gets to achieve that.
@@ -48,7 +48,7 @@ func (g Gate) Pass(ctx context.Context, target *health.Monitored, limits Limits)
 	for starts := 1; ; starts++ {
 		passage.Since, err = g.Checker.Await(ctx, target, limits.MinHealthy, limits.Limit, limits.Deadline)
 		if err == nil && starts > 1 {
-			g.Warn("Started again", "the program of %s exited before it was healthy, and became healthy at start number %d.", target.Name, starts)
+			g.Instances.Log(ctx, fmt.Sprintf("%s became healthy at start number %d", target.Name, starts), app.StepLogFields())
 		}
 
 		isUpstreamPending := g.Schedule.HasUnreadyLoose()

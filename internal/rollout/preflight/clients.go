@@ -62,7 +62,7 @@ func predictClients(changes []PlannedChange, e Estimate) (clients Clients) {
 		}
 
 		clients.SomeWait = true
-		startsWithOpenPorts := c.Want.MayKeepPorts() && len(a.Ports) > 0 // the new instance takes over the old one's published ports before it starts
+		startsWithOpenPorts := c.Want.LetsClientsInEarly() && a.IsService() && len(a.Ports) > 0
 		if startsWithOpenPorts && c.Plan.Has(plan.Replace) {
 			clients.SkipHealthGate = true
 		}

@@ -2,7 +2,6 @@ package preflight
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -16,8 +15,8 @@ func ConnectsByName(kind renderer.Renderer, a renderer.App, p plan.Plan) bool {
 	return len(a.Upstreams) > 0 && !kind.Type().TracksReplicas() && p.Has(plan.Create, plan.Replace)
 }
 
-// UpstreamWarnings returns warnings about an App's dependencies: that its downtime affects the Apps that use it, that the names of its upstreams may
-// not work, and that rolling back a new image doesn't restore the data in its upstreams.
+// UpstreamWarnings returns warnings about an App's dependencies: that its downtime affects the Apps that use it, and that the names of its upstreams
+// may not work.
 func UpstreamWarnings(ctx context.Context, c PlannedChange) (all []inventory.Problem, err error) {
 	if c.Plan.Downtime != "" {
 		all, err = c.Upstreams.DowntimeWarnings(ctx, c.Want.App, c.Seen.Project)
@@ -27,28 +26,26 @@ func UpstreamWarnings(ctx context.Context, c PlannedChange) (all []inventory.Pro
 	}
 
 	names, err := c.Upstreams.NameWarnings(ctx, c.Incus, c.Want.App, c.Site.Network)
-	all = append(all, names...)
+	return append(all, names...), err
+}
 
-	// The remaining warning is only for a new image, which may migrate the data in an upstream. The same name can also refer to a new digest.
-	sameImage := c.Want.Prior.Config != nil && c.Want.Prior.Config.App.Image == c.Want.App.Image && !c.Plan.ChangesDigest(c.Want.Expected)
-	if err != nil || !c.Plan.Has(plan.Replace) || sameImage {
-		return all, err
+// UndecidedUpstreamProblems refuses a new image, which may migrate the data of an upstream, until the user has set `restore` either way.
+func UndecidedUpstreamProblems(ctx context.Context, c PlannedChange) ([]inventory.Problem, error) {
+	if c.Want.App.IsService() || !ConnectsByName(c.Kind, c.Want.App, c.Plan) || !c.meetsNewImage() || c.Plan.RestorePoint != "" {
+		return nil, nil
 	}
 
-	// Warn only about upstreams for which the user has not set `restore` either way.
 	withData, err := c.Upstreams.WithData(ctx, c.Want.App)
 	withData = slices.DeleteFunc(withData, func(name string) bool {
 		_, decided := c.Want.App.Restore[name]
 		return decided
 	})
-	if len(withData) > 0 {
-		all = append(all, inventory.Problem{WarningTitle: "Upstream data is not rolled back", Err: fmt.Errorf(
-			"a rollback of this update does not restore the %s. "+
-				"If the new version migrates that data and then fails, the old version may no longer work. "+
-				"If the data belongs to this App, set restore = true in upstreams. "+
-				"If other Apps share the data, back it up first. Setting restore = false hides this warning", DescribeDataOf(withData))})
+	if err != nil || len(withData) == 0 {
+		return nil, err
 	}
-	return all, err
+	return []inventory.Problem{inventory.Refusal("a rollback would not restore the %s, so the old version could find data that the new image has "+
+		"migrated. If the data belongs to this App, set restore = true in upstreams. If other Apps share it, or it is a cluster, back it up, "+
+		"and set restore = false", DescribeDataOf(withData))}, nil
 }
 
 // DescribeDataOf returns a phrase for messages, such as "data of upstream App db".

@@ -2,12 +2,9 @@ package publish
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"time"
+	"slices"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
@@ -22,10 +19,11 @@ func (p *Publisher) Close(ctx context.Context) error {
 	return p.removeFromEach(ctx, devicesToCloseBeforeStop)
 }
 
-// CloseAllButNAT is like Close, but leaves the NAT devices, so that the successor of an instance can start with them.
+// CloseAllButNAT is like CloseAtOnce, but leaves the NAT devices. It is for instances that hold back their clients themselves, which they can't do
+// for a relay.
 func (p *Publisher) CloseAllButNAT(ctx context.Context) error {
 	p.isClosed.Store(true)
-	return p.removeFromEach(ctx, func(i *inventory.Instance) devices { return devicesToCloseBeforeStop(i).filter(isRelay) })
+	return p.removeFromEach(ctx, func(i *inventory.Instance) devices { return allDevices(i).filter(isRelay) })
 }
 
 // CloseAtOnce is like Close, but also removes the relays. Use it if a rollback would discard what clients write through their open connections.
@@ -77,32 +75,26 @@ func (p *Publisher) Reopen(ctx context.Context, i *inventory.Instance) error {
 	return p.Point(ctx, nil, i)
 }
 
-// accessRemovalDelay is how long it takes until removeClosedPortAccess has an effect on the host. There is no confirmation to wait for.
-const accessRemovalDelay = 350 * time.Millisecond
+// AddNATBeforeStart gives a stopped instance its NAT devices although the ports are closed, because software often needs a published port in order to
+// start. The instance must hold back its clients itself. It gets no port that wasn't found to be free, because NAT would take it from its owner.
+func (p *Publisher) AddNATBeforeStart(ctx context.Context, instance string) error {
+	return p.eachNode(ctx, func(n nodeInstances) error {
+		i := n.named(instance)
+		if i == nil {
+			return nil
+		}
+		bindings, err := p.bindings(ctx, i, app.PortsOf(i.Config))
+		if err != nil {
+			return err
+		}
 
-// awaitAccessRemoval waits until the latest removeClosedPortAccess has taken effect. It must be called before a port is opened.
-func (p *Publisher) awaitAccessRemoval(ctx context.Context) error {
-	clock := p.env.Reader.Clock
-	if wait := p.accessRemovedAt.Add(accessRemovalDelay).Sub(clock.Now()); wait > 0 {
-		return clock.Sleep(ctx, wait)
-	}
-	return nil
-}
-
-// removeClosedPortAccess removes the tag launcher.ClosedKey, which an update sets on the instances that it starts. The tag lets them connect to ports
-// that are closed to clients, because software often needs such a port to start. The tag must be gone before the instance gets clients, or those
-// clients could use the instance to reach the closed ports of other instances.
-func (p *Publisher) removeClosedPortAccess(ctx context.Context, i *inventory.Instance) error {
-	if i.Config[launcher.ClosedKey] == "" {
-		return nil
-	}
-
-	removal := map[string]string{launcher.ClosedKey: ""}
-	err := p.env.Instances.Tag(ctx, i.Name, i.Description, removal)
-	if err != nil && !errors.Is(err, incus.ErrNotFound) {
-		return fmt.Errorf("could not change the ports of %s: %w", i.Name, err)
-	}
-	i.Config = inventory.Patched(i.Config, removal)
-	p.accessRemovedAt = p.env.Reader.Clock.Now()
-	return nil
+		bindings = slices.DeleteFunc(bindings, func(b app.Published) bool { return !p.isReserved(i.Node, b) && !slices.Contains(p.probedPorts, b) })
+		const noRelayTarget = ""
+		missing := devicesOf(p.backendOf(i), bindings, noRelayTarget).filter(isNAT).without(i.PortDevices())
+		if len(missing) == 0 {
+			return nil
+		}
+		p.unverifiedNAT[i.Name] = missing
+		return p.updateDevices(ctx, i, missing, nil)
+	})
 }

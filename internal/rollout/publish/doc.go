@@ -1,6 +1,6 @@
 // Package publish implements the argument `ports`, which works like Docker's published ports: it routes ports of the host to an instance, using
 // Incus proxy devices. Normally an instance gets these devices only once it is promoted, that is, chosen to serve after it has passed its health
-// checks. The exception is Publisher.NATForSuccessor. A "binding" is a published port together with one host address on which a device listens.
+// checks. The exception is Publisher.AddNATBeforeStart. A "binding" is a published port together with one host address on which a device listens.
 //
 // There are two kinds of proxy device:
 //

@@ -41,8 +41,9 @@ type Publisher struct {
 	lock            chan struct{} // holds a value while a method runs; unlike with a mutex, waiting for it can be cancelled
 	server          *server
 	reservedPorts   map[string][]app.Published // by node: the ports that the App already has, or that were found to be free
+	probedPorts     []app.Published            // the ports that ProbePortsIn has found to be free
 	natAddedAt      map[string]time.Time       // by node: when an instance last got NAT devices
-	accessRemovedAt time.Time                  // when removeClosedPortAccess last changed an instance
+	unverifiedNAT   map[string]devices         // by instance: the result of AddNATBeforeStart, which Verify can test only once the ports are open
 	rolledBack      map[app.Tags]bool          // the instances that must never get ports again
 	unverifiedPorts []openedPort               // the opened ports that Verify has not tested yet
 
@@ -57,6 +58,7 @@ func New(env Env, before inventory.App, want []app.Published, isConfigured func(
 		env: env, appName: before.Name, wantedPorts: want, isConfigured: isConfigured, hasPorts: len(want) > 0,
 		server: newServer(env.Incus), lock: make(chan struct{}, 1),
 		reservedPorts: map[string][]app.Published{}, natAddedAt: map[string]time.Time{}, rolledBack: map[app.Tags]bool{},
+		unverifiedNAT: map[string]devices{},
 	}
 	for _, i := range before.Instances() {
 		p.hasPorts = p.hasPorts || i.HasPorts() || i.Config[app.KeyPorts] != ""
@@ -229,13 +231,6 @@ func (p *Publisher) Open(ctx context.Context) error {
 // AllowAllReplicas makes all replicas eligible for ports, including those that the apply was going to remove. After a rollback, they serve again.
 func (p *Publisher) AllowAllReplicas() { p.isConfigured = func(string) bool { return true } }
 
-// NATForSuccessor returns the NAT devices of an instance, so that its successor can start with them. The successor then gets clients as soon as it listens,
-// before it is promoted.
-func (p *Publisher) NATForSuccessor(from *inventory.Instance, successor string) map[string]map[string]string {
-	p.mayHaveServed.Store(successor, true)
-	return devices(from.PortDevices()).filter(isNAT)
-}
-
 // ProbePorts returns an error if one of the App's new ports is already in use on a node. To detect processes of the host, it briefly adds probe devices to
 // a running container of the App: relays that fail to start if their port is taken. On a node without such a container, the check happens later,
 // when the ports are opened.
@@ -263,20 +258,25 @@ func (p *Publisher) ProbePortsIn(ctx context.Context, helper string, planned Bac
 	}
 
 	const helperIsVM = false
-	var probed []app.Published
+	var free, probed []app.Published
 	for _, port := range p.wantedPorts {
 		bindings, err := p.server.bindings(ctx, planned, port)
 		if err != nil {
 			return cannotPublish(port, err)
 		}
 		if !overlap(bindings, taken) {
+			free = append(free, bindings...)
 			probed = append(probed, slices.DeleteFunc(bindings, func(b app.Published) bool { return !canProbe(b, helperIsVM) })...)
 		}
 	}
 
 	// The App has no running relays that the probes would have to avoid, so probesOf needs only the ports.
 	i := &inventory.Instance{Name: helper}
-	return checkTogetherThenEach(probed, func(some []app.Published) error { return p.probe(ctx, i, probesOf(some, nil, nil)) })
+	err := checkTogetherThenEach(probed, func(some []app.Published) error { return p.probe(ctx, i, probesOf(some, nil, nil)) })
+	if err == nil {
+		p.probedPorts = append(p.probedPorts, free...)
+	}
+	return err
 }
 
 // MayHaveServed reports whether this apply may have made ports route to an instance.

@@ -31,12 +31,6 @@ func (p *Publisher) switchTo(ctx context.Context, n nodeInstances, next, leaving
 	}
 
 	for _, i := range n {
-		if i.Promoted() { // it may get clients, so it must lose the access to closed ports that it had while it started
-			if err := p.removeClosedPortAccess(ctx, i); err != nil {
-				return err
-			}
-		}
-
 		stale := devices(i.PortDevices())
 		if i == next {
 			stale = stale.without(want)
@@ -69,11 +63,6 @@ func (p *Publisher) switchTo(ctx context.Context, n nodeInstances, next, leaving
 // openPorts gives next the devices for its ports, and returns all devices that it should have. Other instances lose only the relays that conflict
 // with the new relays.
 func (p *Publisher) openPorts(ctx context.Context, n nodeInstances, next *inventory.Instance) (devices, error) {
-	// While it started, next could reach ports that an update keeps closed. That must end before it gets clients, who could otherwise reach those ports
-	// through it. The removal takes a moment, so it comes first, and addDevices waits for it.
-	if err := p.removeClosedPortAccess(ctx, next); err != nil {
-		return nil, err
-	}
 	withAddresses, err := p.readInstance(ctx, next)
 	if err != nil {
 		return nil, err
@@ -91,6 +80,9 @@ func (p *Publisher) openPorts(ctx context.Context, n nodeInstances, next *invent
 	if err := p.addNAT(ctx, next, withAddresses, missing.filter(isNAT)); err != nil {
 		return nil, err
 	}
+
+	p.queueForVerify(withAddresses, p.unverifiedNAT[next.Name])
+	delete(p.unverifiedNAT, next.Name)
 
 	relays := missing.filter(isRelay)
 	for _, i := range n {
@@ -159,11 +151,15 @@ func (p *Publisher) addNAT(ctx context.Context, i, withAddresses *inventory.Inst
 	}
 
 	p.natAddedAt[i.Node] = p.env.Reader.Clock.Now()
+	p.queueForVerify(withAddresses, nat)
+	return nil
+}
+
+func (p *Publisher) queueForVerify(withAddresses *inventory.Instance, nat devices) {
 	for _, port := range nat.listeners() {
-		p.unverifiedPorts = slices.DeleteFunc(p.unverifiedPorts, func(o openedPort) bool { return o.instance.Node == i.Node && o.port == port })
+		p.unverifiedPorts = slices.DeleteFunc(p.unverifiedPorts, func(o openedPort) bool { return o.instance.Node == withAddresses.Node && o.port == port })
 		p.unverifiedPorts = append(p.unverifiedPorts, openedPort{withAddresses, port})
 	}
-	return nil
 }
 
 func (p *Publisher) backendOf(i *inventory.Instance) Backend {
@@ -186,14 +182,7 @@ func (p *Publisher) bindings(ctx context.Context, i *inventory.Instance, ports [
 // checkPortsFree returns an error if another instance or a process of the host uses one of the bindings on the node of i. It skips ports that the
 // App already has or that an earlier call has checked.
 func (p *Publisher) checkPortsFree(ctx context.Context, n nodeInstances, i *inventory.Instance, bindings []app.Published) error {
-	reserved := p.reservedPorts[i.Node]
-	unchecked := slices.DeleteFunc(slices.Clone(bindings), func(b app.Published) bool {
-		return slices.ContainsFunc(reserved, func(o app.Published) bool {
-			coversAddress := o.Overlaps(b) && (o.IsWildcard() || !b.IsWildcard())
-			lastPort := b.Listen + b.Count - 1
-			return coversAddress && o.Listen <= b.Listen && o.Has(b.Protocol, lastPort)
-		})
-	})
+	unchecked := slices.DeleteFunc(slices.Clone(bindings), func(b app.Published) bool { return p.isReserved(i.Node, b) })
 	if len(unchecked) == 0 {
 		return nil
 	}
@@ -224,12 +213,21 @@ func (p *Publisher) checkPortsFree(ctx context.Context, n nodeInstances, i *inve
 		}
 	}
 
-	probed := slices.DeleteFunc(slices.Clone(unchecked), func(b app.Published) bool { return !canProbe(b, i.VM) })
+	probed := slices.DeleteFunc(slices.Clone(unchecked), func(b app.Published) bool { return !canProbe(b, i.VM) || slices.Contains(p.probedPorts, b) })
 	if err := checkTogetherThenEach(probed, func(some []app.Published) error { return p.probe(ctx, i, probesOf(some, relays, addresses)) }); err != nil {
 		return err
 	}
-	p.reservedPorts[i.Node] = append(reserved, unchecked...)
+	p.reservedPorts[i.Node] = append(p.reservedPorts[i.Node], unchecked...)
 	return nil
+}
+
+// isReserved reports whether the App has a binding on a node already, or checkPortsFree has found it to be free.
+func (p *Publisher) isReserved(node string, b app.Published) bool {
+	return slices.ContainsFunc(p.reservedPorts[node], func(o app.Published) bool {
+		coversAddress := o.Overlaps(b) && (o.IsWildcard() || !b.IsWildcard())
+		lastPort := b.Listen + b.Count - 1
+		return coversAddress && o.Listen <= b.Listen && o.Has(b.Protocol, lastPort)
+	})
 }
 
 // checkTogetherThenEach checks all ports in one call. If that fails, it checks each port separately, so that the error names the right port.
@@ -262,9 +260,6 @@ func (p *Publisher) probe(ctx context.Context, i *inventory.Instance, probes dev
 func (p *Publisher) addDevices(ctx context.Context, i *inventory.Instance, add devices) error {
 	if len(add) == 0 {
 		return nil
-	}
-	if err := p.awaitAccessRemoval(ctx); err != nil {
-		return err
 	}
 	p.env.Log(ctx, "open ports of "+i.Name, map[string]any{"devices": slices.Sorted(maps.Keys(add))})
 	p.mayHaveServed.Store(i.Name, true) // set first, because the request can take effect even if it returns an error

@@ -73,14 +73,14 @@ func (r *Router) ReopenPortsOf(ctx context.Context, i *inventory.Instance) error
 	return r.route.Ports.Reopen(detached, i)
 }
 
-// ClosePortsExceptNAT is like ClosePorts, but leaves the NAT devices in place, so that NATForSuccessor can give them to the instance's successor.
+// ClosePortsExceptNAT is like ClosePortsAtOnce, but leaves the NAT devices in place.
 func (r *Router) ClosePortsExceptNAT(ctx context.Context) error {
 	return r.route.Ports.CloseAllButNAT(ctx)
 }
 
-// NATForSuccessor returns the NAT devices of from. A successor that starts with them gets clients as soon as it listens.
-func (r *Router) NATForSuccessor(from *inventory.Instance, successor string) map[string]map[string]string {
-	return r.route.Ports.NATForSuccessor(from, successor)
+// AddNATBeforeStart gives a stopped instance the NAT devices of its ports, although these are closed.
+func (r *Router) AddNATBeforeStart(ctx context.Context, instance string) error {
+	return r.route.Ports.AddNATBeforeStart(ctx, instance)
 }
 
 // ReleaseOrClosePorts takes the published ports from an instance that is about to stop. It moves them to another instance of the node, or else closes them.

@@ -52,8 +52,6 @@ type Finder struct {
 	// Needed returns the fingerprints of images that must not be deleted even though no instance uses them. It is optional.
 	Needed func(context.Context) (map[string]bool, error)
 	Log    func(ctx context.Context, message string, fields map[string]any)
-	// BeforePull is called before each download, and cancels the download by returning an error. It is optional.
-	BeforePull func() error
 }
 
 // Need is a request for the image of an App.
@@ -226,11 +224,6 @@ func (s *lookup) download(ctx context.Context) (string, error) {
 
 // pull downloads an image and retries after temporary errors, because Incus 7.0.2 gives up at the first error from a registry.
 func (f Finder) pull(ctx context.Context, source incus.ImageSource, instanceType string) (string, error) {
-	if f.BeforePull != nil {
-		if err := f.BeforePull(); err != nil {
-			return "", err
-		}
-	}
 
 	for _, delay := range registry.Pauses {
 		fingerprint, err := f.Incus.EnsureImage(ctx, source, instanceType)

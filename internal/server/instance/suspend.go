@@ -117,11 +117,10 @@ func (c *Client) SetBoot(ctx context.Context, name, value string) error {
 }
 
 // SetAddress gives an instance a fixed address, and further devices that need it; see inventory.WithAddress.
-func (c *Client) SetAddress(ctx context.Context, name string, address netip.Addr, further map[string]map[string]string) error {
+func (c *Client) SetAddress(ctx context.Context, name string, address netip.Addr) error {
 	return c.Change(ctx, name, func(raw *incus.Instance) incus.InstancePut {
 		put := raw.Put()
 		put.Devices = inventory.WithAddress(put.Devices, address)
-		maps.Copy(put.Devices, further)
 		return put
 	})
 }

@@ -152,7 +152,8 @@ func FindDrift(a inventory.App, rendered map[string]Rendered) {
 			if i == replica.Active && i.Config[app.KeyPendingReturn] != "" { // an apply must finish the return
 				i.Drift = append(i.Drift, app.KeyPendingReturn)
 			}
-			if slices.Contains(wrongPorts, i) || i.LacksRules {
+			isStillHeld := i == replica.Active && i.Config[launcher.HoldKey] != "" // an interrupted apply hasn't let its clients in again
+			if slices.Contains(wrongPorts, i) || i.LacksRules || isStillHeld {
 				i.Drift = append(i.Drift, "ports")
 			}
 			for _, tag := range i.Invalid {

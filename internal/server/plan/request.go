@@ -25,10 +25,13 @@ type Request struct {
 	// the restore point is taken. A rollback that restores data does stop it.
 	KeepsRunning bool
 	// StaysOpen is set if a service with KeepsRunning also keeps its published ports open.
-	StaysOpen  bool
-	RootDisk   RootDisk   // whether a rollback resets the root disks of instances that are not replaced
-	Neighbours Neighbours // how a service is connected to workloads outside its stack
-	Start      Startup
+	StaysOpen bool
+	Role      Role // how the service gets its clients
+	// MeetsNewImage is set if the service gets another image, or may be used by a service that does.
+	MeetsNewImage bool
+	RootDisk      RootDisk   // whether a rollback resets the root disks of instances that are not replaced
+	Neighbours    Neighbours // how a service is connected to workloads outside its stack
+	Start         Startup
 	// LastRan holds the build that last ran on the data of each replica, keyed by replica key. It is used for replicas that have no instance.
 	LastRan map[string]Build
 }

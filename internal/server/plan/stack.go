@@ -35,12 +35,26 @@ const (
 
 // Neighbours describes how a service is connected to workloads outside its stack.
 type Neighbours struct {
-	Stacks     []string   // the other stacks that share a network with the service
-	Clients    []string   // outside clients that can write to the stack's data through the service
-	OfDatabase bool       // the service is a database, and some of its Clients are other stacks
-	Stores     []string   // the data of other stacks that the service can write to
-	Backends   []string   // the Apps outside the stack to which the service may forward requests
-	Proxy      page.Proxy // how certain it is that the service is a proxy for Backends
-	// NamesDatabase is set if an environment variable contains the address of a database outside the stack.
+	Clients     []string   // the clients on shared networks that can write to the stack's data through the service
+	Tunnels     []string   // the stack's own tunnels, if they can do the same
+	InNamespace []string   // those of the tunnels that share the service's network namespace
+	Databases   []string   // the databases of other stacks that the service names, as "STACK/SERVICE"
+	Stores      []string   // the data of the other stacks that the service names
+	Backends    []string   // the Apps outside the stack to which the service may forward requests
+	Proxy       page.Proxy // how certain it is that the service is a proxy for Backends
+	// NamesDatabase is set if an environment variable contains the address of a database outside the stack, or the service shares a network with one.
 	NamesDatabase bool
 }
+
+// Role describes how a service gets its clients. It decides whether the service may reach a new version while clients are held back.
+type Role int
+
+// The roles.
+const (
+	// Server is a service whose clients connect to it, where they can be held back, or that works for such a service.
+	Server Role = iota
+	// Unreached is a service to which nothing is known to connect. It may fetch requests through a connection of its own.
+	Unreached
+	// Tunnel is a service that is known to fetch requests in that way.
+	Tunnel
+)

@@ -111,11 +111,19 @@ func (s DesiredState) HasClients() bool {
 	return len(s.App.Ports) > 0 || s.Endpoint != nil || s.Proxied
 }
 
-// MayKeepPorts reports whether the settings let clients reach a new version of a service as soon as it listens. A rollback has to keep what
-// they write.
-func (s DesiredState) MayKeepPorts() bool {
+// LetsClientsInEarly reports whether the user wants clients to reach a new version as soon as it listens. min_healthy_time = "0s" asks for that
+// only if a rollback keeps a copy of what they write, and if they don't have to be refused during the downtime.
+func (s DesiredState) LetsClientsInEarly() bool {
 	p := s.Rollout
-	return s.App.IsService() && p.MinHealthyTime == 0 && p.ClientWait > 0 && !p.DiscardsFailedData
+	return p.Accepted.EarlyClients || (p.MinHealthyTime == 0 && p.ClientWait > 0 && !p.DiscardsFailedData)
+}
+
+// IsFinalOnceOpen reports whether an update that has let clients write is never rolled back.
+func (p Policy) IsFinalOnceOpen() bool { return !p.HasSettleTime && p.MinHealthyTime > 0 }
+
+// ProtectsWrites reports whether no rollback may remove a write that a client has seen acknowledged. That is the default.
+func (s DesiredState) ProtectsWrites() bool {
+	return s.Rollout.IsFinalOnceOpen() && !s.LetsClientsInEarly()
 }
 
 // Policy configures a rollout.

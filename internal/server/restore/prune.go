@@ -43,7 +43,7 @@ func (s *Store) PlanPruning(ctx context.Context, changes []PlannedApp) (Pruning,
 		after[c.Want.App.Name] = c.expectedApp()
 	}
 	predicted := slices.Concat(expectedPoint(changes, present), pendingFailedPoint(changes, all), all)
-	toDelete := surplusSnapshots(predicted, changes[0].Want.Rollout.KeepSnapshots, after)
+	toDelete := surplusSnapshots(predicted, changes[0].Want.Rollout.KeepSnapshots, after, s.Volumes.Clock.Now())
 
 	const ifApplySucceeds = true
 	for n, snapshots := range toDelete[len(toDelete)-len(all):] { // skip the predicted restore points, so that n is an index into all
@@ -123,6 +123,7 @@ func expectedPoint(changes []PlannedApp, volumes []Volume) []Point {
 		takesPoint = takesPoint || stopsOldFirst || c.Plan.Joint // Joint: all instances stop at once, for one common restore point
 		if i != nil && c.Plan.Has(plan.Replace) && expectsOtherBuild(expected, i) {
 			p.Reason = Update
+			p.Apps = append(p.Apps, App{Name: expected.Name, Next: &Next{}})
 		}
 	}
 	if !takesPoint || changes[0].Want.LeavesData() { // LeavesData: no new instance can write to the data
@@ -207,7 +208,7 @@ func (s *Store) Prune(ctx context.Context, p Pruning, succeeded bool) (map[strin
 	}
 
 	images := map[string]bool{}
-	for n, snapshots := range surplusSnapshots(all, changes[0].Want.Rollout.KeepSnapshots, running) {
+	for n, snapshots := range surplusSnapshots(all, changes[0].Want.Rollout.KeepSnapshots, running, s.Volumes.Clock.Now()) {
 		if len(snapshots) == 0 || !p.mayDelete(all[n], succeeded) {
 			// The restore point stays, so remove any expiry date that an earlier release has set on its snapshots, or Incus would delete them.
 			if err := s.removeExpiry(ctx, all[n]); err != nil {

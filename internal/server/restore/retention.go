@@ -1,6 +1,12 @@
 package restore
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
+
+// wayBack is how long the restore point from before an App's present image is kept, because damage by an update is often noticed only days later.
+const wayBack = 7 * 24 * time.Hour
 
 // surplusSnapshots applies the retention rules to the restore points in all, which must be sorted newest first. For each restore point, it returns the
 // snapshots to delete. keep is rollout.keep_snapshots, and running describes the Apps as they run now, keyed by name.
@@ -9,15 +15,17 @@ import "slices"
 //   - The latest `keep` restore points of updates to another image. A restore point from before a return is kept without counting, until an update
 //     follows it.
 //   - Unless keep is 0, the latest restore point of an update that kept its images, and the restore points found by pointsOfRunningVersions.
+//   - Unless keep is 0, the restore points found by recentWaysBack. That is at most one more for each App.
 //   - The latest keptFailures restore points with the reason Failed.
 //
 // An incomplete restore point never counts towards these limits.
-func surplusSnapshots(all []Point, keep int, running map[string]App) [][]snapshot {
+func surplusSnapshots(all []Point, keep int, running map[string]App, now time.Time) [][]snapshot {
 	var (
 		result         = make([][]snapshot, len(all))
 		limits         = map[Reason]int{Update: keep, SameImage: min(keep, 1), Failed: keptFailures}
 		countedVolumes = map[Reason][]Volume{} // lists a volume once for each restore point that counts towards its limit
 		isProtected    = pointsOfRunningVersions(all, running)
+		isWayBack      = recentWaysBack(all, running, now)
 		hasNewerUpdate bool // the loop has passed a newer restore point of an update
 	)
 	for n, p := range all {
@@ -39,6 +47,9 @@ func surplusSnapshots(all []Point, keep int, running map[string]App) [][]snapsho
 		isAtLimit := func(one snapshot) bool {
 			return len(slices.DeleteFunc(slices.Clone(countedVolumes[kind]), func(v Volume) bool { return !v.sameAs(one.Volume) })) >= limits[kind]
 		}
+		if isWayBack[n] && keep > 0 && slices.ContainsFunc(p.snapshots, isAtLimit) {
+			continue
+		}
 		if p.IsJoint && slices.ContainsFunc(p.snapshots, isAtLimit) {
 			result[n] = p.snapshots // a joint restore point is deleted as a whole
 			continue
@@ -49,6 +60,22 @@ func surplusSnapshots(all []Point, keep int, running map[string]App) [][]snapsho
 		}
 	}
 	return result
+}
+
+// recentWaysBack finds, for each running App, the restore point from before its present image, unless that is older than wayBack. The result contains
+// indexes into all.
+func recentWaysBack(all []Point, running map[string]App, now time.Time) map[int]bool {
+	found := map[int]bool{}
+	for name := range running {
+		n := slices.IndexFunc(all, func(p Point) bool {
+			recorded, _ := p.App(name)
+			return recorded.Next != nil && p.Reason != Failed && p.isUsable()
+		})
+		if n >= 0 && now.Sub(all[n].Time) < wayBack {
+			found[n] = true
+		}
+	}
+	return found
 }
 
 // pointsOfRunningVersions handles Apps that were updated and later switched back to an earlier version. For each, it finds the latest restore point

@@ -54,6 +54,13 @@ func TestWhichSnapshotsArePruned(t *testing.T) {
 	failed := func(n int) Point { return point(fmt.Sprint("shop-failed-", n), Failed, "a") }
 	ofTwo := point("shop-g1", Update, "a", "b")
 	returned := points{g(2, Update), before(1, Update, versions("1", "2")), g(0, Update)}
+	updateOf := func(name string, generation, daysAgo int) Point {
+		p := g(generation, Update)
+		p.Apps, p.Time = []App{{Name: name, Next: &Next{Version: "5"}}}, noon.AddDate(0, 0, -daysAgo)
+		return p
+	}
+	failedUpdate := updateOf("web", 1, 0)
+	failedUpdate.Reason = Failed
 	for _, c := range []struct {
 		name    string
 		keep    int
@@ -75,11 +82,18 @@ func TestWhichSnapshotsArePruned(t *testing.T) {
 		{"each volume has its own count", 1, points{g(2, Update), ofTwo}, "a/shop-g1"},
 		{"a joint one stays while it has a place", 2, points{joint(g(2, Update)), joint(ofTwo)}, ""},
 		{"a joint one goes as a whole", 1, points{g(2, Update), joint(ofTwo)}, "a/shop-g1 b/shop-g1"},
+		{"the way back outlasts the updates of another App", 1, points{updateOf("cache", 2, 0), updateOf("cache", 1, 3), updateOf("web", 0, 6)}, "a/shop-g1"},
+		{"the way back ends after a week", 1, points{updateOf("cache", 1, 0), updateOf("web", 0, 7)}, "a/shop-g0"},
+		{"the way back counts if there is room", 1, points{updateOf("web", 1, 0), g(0, Update)}, "a/shop-g0"},
+		{"the way back goes with keep 0", 0, points{updateOf("web", 0, 0)}, "a/shop-g0"},
+		{"a removed App needs no way back", 1, points{g(1, Update), updateOf("gone", 0, 0)}, "a/shop-g0"},
+		{"a failure is no way back", 1, points{g(2, Update), failedUpdate, updateOf("web", 0, 1)}, ""},
+		{"an incomplete one is no way back", 1, points{g(2, Update), incomplete(updateOf("web", 1, 0)), updateOf("web", 0, 1)}, "a/shop-g1"},
 		{"the one whose version runs again stays in addition", 1, returned, "a/shop-g0"},
 		{"the one whose version runs again goes with keep 0", 0, returned, "a/shop-g2 a/shop-g1 a/shop-g0"},
 	} {
 		var deleted []string
-		for _, one := range slices.Concat(surplusSnapshots(c.points, c.keep, map[string]App{"web": {Version: "1"}})...) {
+		for _, one := range slices.Concat(surplusSnapshots(c.points, c.keep, map[string]App{"web": {Version: "1"}, "cache": {}}, noon)...) {
 			deleted = append(deleted, one.storedOn+"/"+one.snapshotName)
 		}
 		if got := strings.Join(deleted, " "); got != c.deleted {

@@ -1,6 +1,9 @@
 package restore
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // RetentionRoom says which kinds of apply would delete none of the existing restore points, because the retention limits leave room. Its JSON field names are
 // stored, and must not change.
@@ -18,7 +21,7 @@ func RetentionRoomFor(all []Point, keep int) RetentionRoom {
 	}
 
 	keepsAll := func(points []Point) bool {
-		toDelete := surplusSnapshots(points, keep, nil) // without the running versions, which could only protect further restore points
+		toDelete := surplusSnapshots(points, keep, nil, time.Time{}) // without the running versions, which could only protect further restore points
 		return !slices.ContainsFunc(toDelete, func(snapshots []snapshot) bool { return len(snapshots) > 0 })
 	}
 	// withNewPoint predicts the list after an apply has taken a restore point of all volumes. Only the form of its name matters, not the generation.

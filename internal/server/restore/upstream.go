@@ -120,9 +120,10 @@ func (s *Store) upstreamProblems(ctx context.Context, c PlannedApp, a inventory.
 		devices = append(devices, v.Name)
 	}
 	all := append(s.Volumes.CheckSpaceOf(ctx, pools, i, devices), uncoveredDiskWarnings(i, devices)...)
-	if isReachableByOthers := i.Config[app.KeyPorts] != "" || len(a.Forwards) > 0; isReachableByOthers {
-		all = append(all, inventory.Warning("Upstream has other clients", "its ports and its endpoint stay open while the new version is checked. "+
-			"A rollback discards what other clients write in that time. Stop them before you apply"))
+	isUpdate := c.Plan.Has(plan.Replace) && c.Plan.RestorePoint == ""
+	if others := otherClientsOf(a, c); others != "" && isUpdate && c.Want.ProtectsWrites() {
+		all = append(all, inventory.Refusal("%s could write to it while the new version is checked, and a rollback would remove those writes. "+
+			"To update anyway, at best while nobody else writes, set rollout = { early_clients = true }", others))
 	}
 	for n := range all {
 		all[n].Err = fmt.Errorf("upstream App %q: %w", a.Name, all[n].Err)
@@ -185,4 +186,18 @@ func uncoveredDiskWarnings(i *inventory.Instance, devices []string) []inventory.
 		}
 	}
 	return all
+}
+
+// otherClientsOf describes the clients of an owned upstream besides its owner, or returns "" if none is known.
+func otherClientsOf(upstream inventory.App, owner PlannedApp) string {
+	if upstream.First().Config[app.KeyPorts] != "" || len(upstream.Forwards) > 0 {
+		return "clients of its ports or its endpoint"
+	}
+	for _, raw := range owner.Observed.Project.Instances {
+		name := raw.Config[app.KeyApp]
+		if name != owner.Want.App.Name && slices.Contains(slices.Collect(maps.Values(app.Uses(raw.Config))), upstream.Name) {
+			return fmt.Sprintf("App %q", name)
+		}
+	}
+	return ""
 }

@@ -113,3 +113,12 @@ func (r *reader) restoreTilde(source string) string {
 	}
 	return result
 }
+
+// addTimeZone mounts one of the server's time zone files. The mount is read-only, and optional because current distributions have no /etc/timezone.
+func (c *converter) addTimeZone(m mount) {
+	if hasControlChar(m.Source) {
+		c.reject(m.composeKey, "%q can't be mounted at %q", m.Source, m.Target)
+	}
+	device := map[string]string{"type": "disk", "source": path.Clean(m.Source), "path": m.Target, "readonly": "true", "required": "false"}
+	c.App.Devices["host."+path.Base(m.Target)] = device
+}

@@ -26,9 +26,11 @@ const (
 	SwarmLevel
 	// RestartsLevel (release 27526c9d) adds the settings that restart a service even though it lacks the key restart.
 	RestartsLevel
+	// ZoneLevel adds the mounts of the server's time zone.
+	ZoneLevel
 
 	// Latest is the Level of a new stack.
-	Latest = RestartsLevel
+	Latest = ZoneLevel
 )
 
 // keyLevels maps each service key that was added after RestartsLevel to the first Level that honours it. At lower levels, the key is removed before

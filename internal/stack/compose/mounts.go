@@ -62,7 +62,7 @@ func (c *converter) mountsOf(config types.ServiceConfig) []mount {
 	return all
 }
 
-// isTimeZone reports whether target is one of the time zone files. They are symbolic links in most images, and LXC can't mount onto a link.
+// isTimeZone reports whether target is one of the time zone files.
 func isTimeZone(target string) bool { return target == "/etc/localtime" || target == "/etc/timezone" }
 
 // readMounts converts everything that the service mounts, including configs and secrets, and computes the digests of the copied files.
@@ -79,8 +79,9 @@ func (c *converter) readMounts() {
 			c.addSocket(m.composeKey, written, path.Clean(written))
 		case isServerPath && needsDockerDaemon(m.Source):
 			c.rejectIgnorable(m.composeKey, written, "it mounts "+m.Source+", which Incus doesn't have")
-		case isTimeZone(m.Target):
-			c.noteIgnored("the mount at "+m.Target, "set the variable TZ")
+		case isTimeZone(m.Target) && !c.honours(ZoneLevel, c.config.Name, "the mount at "+m.Target):
+		case isTimeZone(m.Target) && isServerPath:
+			c.addTimeZone(m)
 		case m.Type == types.VolumeTypeTmpfs:
 			t := renderer.Tmpfs{Path: m.Target, Options: map[string]string{}}
 			if o := m.Tmpfs; o != nil {

@@ -18,6 +18,12 @@ import (
 // IsDatabaseImage reports whether image is that of a well-known database, cache or queue.
 func IsDatabaseImage(image string) bool { return databaseImage.MatchString(imageBaseName(image)) }
 
+// tunnelImage matches the images that connect to a server elsewhere, and get requests for other services through that connection.
+var tunnelImage = regexp.MustCompile(`^(cloudflared|newt|tailscale|netbird|zerotier|frpc?|ngrok|rathole|chisel|bore|zrok|autossh|playit-agent)$`)
+
+// IsTunnelImage reports whether an image is that of a well-known tunnel.
+func IsTunnelImage(image string) bool { return tunnelImage.MatchString(imageBaseName(image)) }
+
 // imageBaseName returns the last element of an image name, without tag or digest.
 func imageBaseName(image string) string {
 	name, _, _ := strings.Cut(path.Base(image), "@")

@@ -24,6 +24,7 @@ type SharedVolume struct {
 	DockerName    string         // the volume's name in Docker
 	FolderByName  string         // a different folder that DockerName would map to by default; empty if there is none
 	FormerFolders []string       // the volume's earlier folders
+	LastFolder    string         // the folder on which the stack has last run; empty for none
 	Start         dataloss.Start // what the stack expects to find in Folder
 
 	// Error messages use these fields to suggest a change to the configuration.
@@ -93,6 +94,10 @@ const ExistingData = "Existing data is used"
 // refusalMessage explains why the stack can't start on the folder, and what the user can do about it.
 func (v SharedVolume) refusalMessage(refusal dataloss.Verdict) string {
 	accept := fmt.Sprintf("To use the folder as it is, set volumes = { %q = { accept_data = %q } }", v.ConfigKey, v.foundMark)
+	if v.LastFolder != "" && v.LastFolder != v.Folder && refusal != dataloss.RefuseOutdated { // as after a rename
+		return fmt.Sprintf("its data is in %s, but the stack now uses %s, which doesn't have that data. Move anything in the latter aside, "+
+			"and move or copy the data there, with its hidden entries", v.LastFolder, v.Folder)
+	}
 	switch refusal {
 	case dataloss.RefuseForeign:
 		return fmt.Sprintf("%s has the mark of another volume, perhaps of a stack with this name on another cluster. "+

@@ -121,9 +121,6 @@ func TestOfficialUpdatesReachTheirClosedPorts(t *testing.T) {
 	h.onServer("network", "unset", h.Network(), "ipv4.firewall")
 	h.run.apply("")
 
-	if rules := mustShell(t, "nft list ruleset"); strings.Contains(rules, "chain gate.") {
-		t.Errorf("temporary rules are left:\n%s", rules)
-	}
 	h.run.destroy()
 }
 

@@ -6,11 +6,13 @@
 package providertest
 
 import (
+	"errors"
 	"log"
 	"os"
 	"runtime/debug"
 	"testing"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/guest/launcher/binary"
 )
 
@@ -21,7 +23,8 @@ func Main(m *testing.M, folder string) {
 	debug.SetMemoryLimit(1 << 30)
 	binary.UsePlaceholders()
 
-	if err := os.Chdir(folder); err != nil {
+	// The tests get the notices about ordinary updates, as the command does.
+	if err := errors.Join(os.Chdir(folder), os.Setenv(app.DescribeVariable, "1")); err != nil {
 		log.Fatal(err)
 	}
 	m.Run()

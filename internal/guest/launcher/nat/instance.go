@@ -9,18 +9,14 @@ import (
 
 // Instance holds the parts of an instance's configuration that determine its firewall rules on the server.
 type Instance struct {
-	Wait        string // the value of launcher.WaitKey: a request to make clients wait during an update
-	ClosedPorts string // the value of launcher.ClosedKey: the published ports that an update keeps closed
-	HasRelay    bool   // the instance has a TCP proxy device without NAT, for which an Incus process relays the connections
-	HasNAT      bool   // the instance has a proxy device with NAT
-	Interface   string // name of the server-side interface of the instance's eth0
+	Wait     string // the value of launcher.WaitKey: a request to make clients wait during an update
+	HasRelay bool   // the instance has a TCP proxy device without NAT, for which an Incus process relays the connections
+	HasNAT   bool   // the instance has a proxy device with NAT
 }
 
 var (
-	waitLine      = tagLine(launcher.WaitKey)
-	closedLine    = tagLine(launcher.ClosedKey)
-	interfaceLine = tagLine("volatile.eth0.host_name")
-	natLines      = regexp.MustCompile(`(?m)^ +nat: "true"\n +type: proxy\n`)
+	waitLine = tagLine(launcher.WaitKey)
+	natLines = regexp.MustCompile(`(?m)^ +nat: "true"\n +type: proxy\n`)
 	// relayLines relies on a device's keys being sorted: with NAT, the key "nat" would come between "listen" and "type".
 	relayLines = regexp.MustCompile(`(?m)^ +listen: ['"]?tcp:.*\n +type: proxy\n`)
 )
@@ -43,7 +39,7 @@ func ParseInstance(file []byte) (i Instance, isComplete bool) {
 		}
 		return ""
 	}
-	i = Instance{Wait: value(waitLine), ClosedPorts: value(closedLine), Interface: value(interfaceLine)}
+	i = Instance{Wait: value(waitLine)}
 	i.HasRelay = relayLines.MatchString(own)
 	i.HasNAT = natLines.MatchString(own)
 	return i, isComplete

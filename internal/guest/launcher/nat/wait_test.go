@@ -13,14 +13,12 @@ import (
 func TestWhatTheFileOfAnInstanceSays(t *testing.T) {
 	const (
 		wait   = "    " + launcher.WaitKey + ": "
-		closed = "    " + launcher.ClosedKey + ": "
 		listen = "      listen: tcp:[::]:80\n"
 		pool   = "pool:\n"
 	)
 	for lines, want := range map[string]Instance{
 		wait + "1,30,[::]:80\n":                             {Wait: "1,30,[::]:80"},
 		wait + "'1,30,[::]:80'\n":                           {Wait: "1,30,[::]:80"},
-		closed + "172.16.0.2\n":                             {ClosedPorts: "172.16.0.2"},
 		"snapshots:\n" + wait + "1,30,[::]:80\n":            {},
 		"    environment.A: " + wait[4:] + "1,30,[::]:22\n": {},
 		listen + "      type: proxy\n":                      {HasRelay: true},
@@ -32,32 +30,6 @@ func TestWhatTheFileOfAnInstanceSays(t *testing.T) {
 		}
 		if _, isComplete := ParseInstance([]byte(file)); isComplete {
 			t.Errorf("%q counts as complete", file)
-		}
-	}
-}
-
-func TestWhoReachesWhichClosedPort(t *testing.T) {
-	rule := regexp.MustCompile(`gate.7 ip saddr (\S+) meta time < 130 |ports.7 ip saddr @gated (.*) meta time < 130 .* dnat to (\S+)`)
-	for text, want := range map[string]string{
-		"172.16.0.2,172.16.0.2,172.16.0.3":    "172.16.0.2 172.16.0.3",
-		"172.16.0.2,tcp/0.0.0.0:80/8080":      "fib daddr type local tcp dport 80 172.16.0.2:8080",
-		"172.16.0.2,udp/192.168.1.2:53/53":    "ip daddr 192.168.1.2 udp dport 53 172.16.0.2:53",
-		"172.16.0.2,udp/0.0.0.0:53/53":        "fib daddr type local fib daddr . iif type != local udp dport 53 172.16.0.2:53",
-		"172.16.0.2,udp/0.0.0.0:67/67":        "fib daddr type local fib daddr . iif type != local udp dport 67 172.16.0.2:67",
-		"172.16.0.2,tcp/[::]:80/80":           "invalid",
-		"172.16.0.2,tcp/0.0.0.0:80/80;accept": "invalid",
-		"172.16.0.2,accept/0.0.0.0:80/80":     "invalid",
-		"":                                    "invalid",
-	} {
-		got := []string{"invalid"}
-		if closed, isValid := launcher.ParseClosedPorts(text); isValid && closed.Text() == text {
-			got = nil
-			for _, match := range rule.FindAllStringSubmatch(ClosedScript("7", closed, time.Unix(100, 0)), -1) {
-				got = append(got, strings.Fields(strings.Join(match[1:], " "))...)
-			}
-		}
-		if strings.Join(got, " ") != want {
-			t.Errorf("%s: got %q", text, got)
 		}
 	}
 }

@@ -12,10 +12,10 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
@@ -111,42 +111,26 @@ func TestWhoReachesTheClosedPortsOfAnUpdate(t *testing.T) {
   cron:`, 1))
 	s.MustApply(s.Config)
 
-	names := map[string]string{}
-	for _, name := range s.Incus.Names() {
-		i, _ := s.Incus.Instance(name)
-		names[i.Devices["eth0"]["ipv4.address"]] = strings.TrimPrefix(name, "shop-")
-	}
 	var seen sync.Map
 	s.Incus.Meanwhile(0, incustest.Any, func(context.Context) bool {
-		for _, name := range s.Incus.Names() {
-			i, _ := s.Incus.Instance(name)
-			closed, isClosed := launcher.ParseClosedPorts(i.Config[launcher.ClosedKey])
-			if !isClosed {
-				continue
-			}
-			var gated []string
-			for _, address := range closed.Gated {
-				gated = append(gated, names[address.String()])
-			}
-			slices.Sort(gated)
-			seen.Store(names[closed.Address.String()], strings.Join(gated, " "))
-			if (&inventory.Instance{Devices: i.Devices}).HasPorts() {
-				t.Errorf("%s has clients, and keeps %v gated", name, gated)
+		for _, i := range s.Incus.Instances() {
+			if hold := launcher.ParseHold(i.Config[launcher.HoldKey]); hold.Text() != "" {
+				seen.Store(i.Config[app.KeyService], hold.Blocks && hold.IsInsider)
 			}
 		}
 		return true
 	})
 
 	s.MustApply(s.Tag("1.1.0"))
-	for service, want := range map[string]string{"web": "cron web", "proxy": "cron"} { // db and tunnel keep running
+	for service, want := range map[string]any{"web": true, "proxy": true, "db": true, "tunnel": nil} {
 		if got, _ := seen.Load(service); got != want {
-			t.Errorf("%s names %q as gated, want %q", service, got, want)
+			t.Errorf("%s blocks as an insider: %v, want %v", service, got, want)
 		}
 	}
 
 	Says(t, s.Apply(s.Tag("2.0.0-bad")), "Rolled back", "were closed to clients from", "8001/tcp", "healthy_deadline")
 	for _, name := range s.Incus.Names() {
-		if i, _ := s.Incus.Instance(name); i.Config[launcher.ClosedKey] != "" {
+		if i, _ := s.Incus.Instance(name); i.Config[launcher.HoldKey] != "" {
 			t.Errorf("%s still has the tag", name)
 		}
 	}

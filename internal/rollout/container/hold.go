@@ -1,0 +1,50 @@
+package container
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"regexp"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/guest/launcher/binary"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/lxc"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/site"
+)
+
+// This file tells which containers can hold back their clients during an update (launcher.Hold), and gives that ability to those of earlier releases.
+
+// AllowsHold reports whether the settings of a container let its watcher run as root and read the instance's tags.
+func AllowsHold(s site.Site, spec renderer.Spec) bool {
+	guestAPI := configValue(s, spec, "security.guestapi")
+	setsCommand := lxc.SetsCommand(spec.Config[renderer.RawLXCKey] + "\n" + profileValue(s, renderer.RawLXCKey))
+	return AllowsLowLevel(s) && (guestAPI == "" || app.IsTrue(guestAPI)) && !setsCommand
+}
+
+// HasWatcher reports whether a new container gets a watcher.
+func (s *Setup) HasWatcher(spec renderer.Spec) bool {
+	return s != nil && s.whyNoLauncher(spec) == "" && s.launcherSettings(spec).HasWatcher
+}
+
+// HasOutdatedLauncher reports whether an instance's watcher is from a release that ignores launcher.HoldKey.
+func HasOutdatedLauncher(config map[string]string) bool {
+	settings, _ := launcher.Parse(config[launcher.Key])
+	return settings.HasWatcher && !settings.HeedsHold
+}
+
+// verifiedCopy matches the size and the digest in natCleanerScript.
+var verifiedCopy = regexp.MustCompile(`head -c \d+ (.*?)"[0-9a-f]{64} `)
+
+// CurrentLauncher returns the file and the configuration that give a stopped instance the launcher of this release, which reads the settings of all
+// earlier ones.
+func CurrentLauncher(i *incus.Instance) (renderer.File, map[string]string) {
+	program := binary.For(i.Architecture)
+	settings, _ := launcher.Parse(i.Config[launcher.Key])
+	settings.HeedsHold = true
+
+	verification := fmt.Sprintf(`head -c %d ${1}"%x `, len(program), sha256.Sum256([]byte(program)))
+	config := map[string]string{launcher.Key: settings.Text(), renderer.RawLXCKey: verifiedCopy.ReplaceAllString(i.Config[renderer.RawLXCKey], verification)}
+	return renderer.File{Path: launcher.Path, Content: program, Mode: 0o755}, config
+}

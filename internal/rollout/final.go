@@ -1,0 +1,98 @@
+package rollout
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
+)
+
+// Once an update with data has let clients in, it is final: a rollback would remove writes that they have seen acknowledged. This file completes such
+// an update after a failure, and tells the user how to go back.
+
+// makeFinal rules out a rollback of a joint rollout that is about to let its clients in. A new group has no version to return to.
+func makeFinal(r *run, _ context.Context) error {
+	for _, rep := range r.replicas {
+		rep.isFinal = r.restoresData(rep) && r.want.Rollout.IsFinalOnceOpen() && !r.group.HasNoInstances
+	}
+	return nil
+}
+
+// hasFinalReplica reports whether a replica of the App must be committed despite a failure.
+func (r *run) hasFinalReplica() bool {
+	return slices.ContainsFunc(r.replicas, func(rep *replica) bool { return rep.isFinal && rep.stage < committed })
+}
+
+// keepFinal drops the remaining checks of the final replicas after cause, an error of the App failed, and returns the Failure to report.
+func (g *group) keepFinal(ctx context.Context, failed *run, cause error) *Failure {
+	f := failed.explain(ctx, cause)
+	f.Now = []string{"The new version stays, because clients were let in, and a rollback would remove what they have written."}
+	f.Advice = fixAndApply
+
+	var point restore.Point
+	for _, r := range g.runs {
+		for _, rep := range r.replicas {
+			if rep.isFinal && rep.stage < committed {
+				rep.todo = slices.DeleteFunc(rep.todo, func(s plan.Step) bool { return s == plan.Settle || s == plan.SwitchTraffic })
+				point = rep.point
+				r.startIfExited(ctx, rep)
+			}
+		}
+	}
+	if g.isJoint() {
+		point = g.Point
+	}
+	g.pruning = restore.Pruning{} // the user may need any of the restore points
+	f.Advice += fmt.Sprintf(" Or undo your change and set restore_point = %q, to return to the previous version and its data. "+
+		"What was written since is then kept in another restore point.", point.Name)
+	return f
+}
+
+// startIfExited starts a final instance again, as Incus would have done if its restarts hadn't been off. A failure is only logged.
+func (r *run) startIfExited(ctx context.Context, rep *replica) {
+	if !rep.pausesRestarts || r.checker.StillRuns(ctx, &rep.next) == nil {
+		return
+	}
+	err := uninterrupted(ctx, func(ctx context.Context) error {
+		return errors.Join(r.resumeRestarts(ctx, rep), r.instances.Start(ctx, rep.next.Name))
+	})
+	if err != nil {
+		r.log(ctx, "could not start "+rep.next.Name+" again", map[string]any{"error": err.Error()})
+	}
+}
+
+// completeFinal ends a rollout whose App failed has a final replica, and returns its error.
+func (d *driver) completeFinal(ctx context.Context, failed *run, cause error) error {
+	if errors.Is(cause, lease.ErrLost) {
+		return d.group.back(ctx, d.strategy.Back, failed, cause) // it only reports the lost lock
+	}
+
+	f := d.group.keepFinal(ctx, failed, cause)
+	hasOldReplicas := slices.ContainsFunc(failed.replicas, (*replica).unfinished)
+	err := uninterrupted(ctx, func(ctx context.Context) error {
+		for _, r := range d.group.runs {
+			if err := r.releaseAll(ctx); err != nil {
+				return err
+			}
+		}
+		if !hasOldReplicas {
+			return d.commit(ctx)
+		}
+		at := slices.IndexFunc(failed.replicas, func(rep *replica) bool { return rep.isFinal && rep.stage < committed })
+		return failed.takeCommit(ctx, failed.replicas[at])
+	})
+
+	switch {
+	case err != nil:
+		f.Now = append(f.Now, fmt.Sprintf("The next apply finishes the cleanup, which has failed: %s.", failed.asFailure(err).Cause))
+	case hasOldReplicas:
+		f.Now = append(f.Now, "The replicas that weren't updated yet run the previous version.")
+	default:
+		f.Kind = errors.Join(ErrNotRolledBack, f.Kind)
+	}
+	return f
+}

@@ -1,0 +1,238 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
+)
+
+// A rollback that restores data would remove what clients have written. So the instances of such an update hold back their clients until it is final
+// (launcher.Hold). This file sets and removes the tag that makes them do so. hold_rules.go decides on its value.
+//
+// A new instance is created with the tag. A "kept" instance, which the update doesn't replace, gets the tag before the restore point is taken.
+
+const (
+	holdTimeout  = 20 * time.Second // how long a running instance may take to confirm its hold
+	holdInterval = 50 * time.Millisecond
+)
+
+// restoresData reports whether a rollback of the replica would restore data that clients can write.
+func (r *run) restoresData(rep *replica) bool {
+	if !r.plan.Joint {
+		return rep.Steps.Has(plan.SnapshotOld) && rep.Current != nil && len(rep.Current.Mounts) > 0
+	}
+	return !r.want.LeavesData() && slices.ContainsFunc(r.group.runs, func(other *run) bool {
+		return len(other.want.App.Volumes)+len(other.want.App.Owned()) > 0 || other.want.RootDisk == plan.ResetDisk
+	})
+}
+
+// canHold reports whether the instance that a replica has after the update can obey launcher.HoldKey.
+func (r *run) canHold(rep *replica) bool {
+	hasWatcher := rep.Current != nil && rep.Current.Watched
+	if rep.Creates() {
+		hasWatcher = r.containers.HasWatcher(rep.want.Spec)
+	}
+	return hasWatcher && container.AllowsHold(r.site, rep.want.Spec)
+}
+
+// holdFactsOf collects what decideHold needs to know about a replica.
+func (r *run) holdFactsOf(rep *replica) holdFacts {
+	isChanged := r.plan.Has(plan.Create, plan.Replace)
+	hasPage := slices.ContainsFunc(rep.next.BaselinePages, page.Page.IsAvailable)
+	return holdFacts{
+		RestoresData: r.restoresData(rep), IsEarly: r.want.LetsClientsInEarly(), StaysOpen: r.want.StaysOpen,
+		MayBeTunnel: r.want.Role == plan.Tunnel || (r.want.Role == plan.Unreached && !isChanged && !hasPage),
+		HasVolumes:  len(r.want.App.Volumes) > 0, HasPorts: len(r.want.App.Ports) > 0 && r.want.App.IsService(),
+	}
+}
+
+// holdOf returns the hold of the instance that a replica has after the update, without its Admits.
+func (r *run) holdOf(rep *replica) launcher.Hold {
+	takesPart := rep.Creates() || (r.plan.Joint && rep.Current != nil && rep.Action != plan.Remove && rep.Action != plan.Skip && !r.want.Stopped)
+	usesOtherNamespace := r.want.App.Container.Options.Network.JoinedInstance != "" // the filter of that namespace covers the instance
+	if !takesPart || usesOtherNamespace || !r.canHold(rep) || (!r.plan.Joint && !r.restoresData(rep)) {
+		return launcher.Hold{}
+	}
+
+	hold := decideHold(r.holdFactsOf(rep))
+	hold.IsInsider = hold.IsInsider && slices.ContainsFunc(r.group.runs, func(other *run) bool { return !other.want.LetsClientsInEarly() })
+	hold.Wait = r.want.Rollout.ClientWait
+	return hold
+}
+
+// holdTag returns the value of launcher.HoldKey for a replica, and records that the replica has to be released.
+func (r *run) holdTag(rep *replica) string {
+	hold := r.holdOf(rep)
+	if hold.Blocks {
+		hold.Admits = r.admittedSenders(rep)
+	}
+	rep.isHeld = hold.Text() != ""
+	return hold.Text()
+}
+
+// admittedSenders returns the senders that have to reach a replica although they are no insiders.
+func (r *run) admittedSenders(rep *replica) (all []netip.Prefix) {
+	if !r.restoresData(rep) { // only the published ports wait for the health gate, so that their clients see no errors
+		own, _ := netip.ParsePrefix(r.site.NetworkDetails.Config["ipv4.address"])
+		return slices.DeleteFunc([]netip.Prefix{app.BridgeRange, own.Masked()}, func(p netip.Prefix) bool { return !p.IsValid() })
+	}
+
+	for _, other := range r.group.runs {
+		for _, peer := range other.replicas {
+			// If the replicas of an App are replaced one by one, the others keep serving, and may form a cluster with the new instance.
+			isSibling := !r.plan.Joint && peer != rep
+			if address := other.addressOf(peer); address.Is4() && (isSibling || (!other.canHold(peer) && !other.holdFactsOf(peer).isOutsider())) {
+				all = append(all, netip.PrefixFrom(address, address.BitLen()))
+			}
+		}
+	}
+	return all
+}
+
+// addressOf returns the address that a replica has after the update, or the zero value if it isn't known.
+func (r *run) addressOf(rep *replica) netip.Addr {
+	var leased netip.Addr
+	if i := cmp.Or(rep.next.Seen, rep.Current); i != nil {
+		leased, _ = netip.ParseAddr(i.IPv4)
+	}
+	return cmp.Or(rep.spot.Address, inventory.FixedAddress(r.want.App.Devices), leased)
+}
+
+// blocksNeighbours reports whether the App holds back more than the clients of its published ports.
+func (r *run) blocksNeighbours() bool {
+	return slices.ContainsFunc(r.replicas, func(rep *replica) bool { return r.restoresData(rep) && r.holdOf(rep).Blocks })
+}
+
+// isHeldOut reports whether a replica's kept instance can't reach the other instances until clients are let in. Its checks have to wait until then.
+func (r *run) isHeldOut(rep *replica) bool {
+	return !rep.Creates() && r.holdFactsOf(rep).isOutsider() && slices.ContainsFunc(r.group.runs, (*run).blocksNeighbours)
+}
+
+// stopOutdated makes an App stop for the update if it should keep running, but can't hold back its clients while it does.
+func stopOutdated(r *run, _ context.Context) error {
+	for _, rep := range r.replicas {
+		if rep.Creates() || rep.Current == nil || !r.want.KeepsRunning || r.want.StaysOpen {
+			continue
+		}
+		needsNewLauncher := r.holdOf(rep).Text() != "" && container.HasOutdatedLauncher(rep.Current.Config)
+		hasOpenConnections := !r.canHold(rep) && len(r.want.App.Ports) > 0 && r.want.ProtectsWrites()
+		r.want.KeepsRunning = !needsNewLauncher && !hasOpenConnections
+	}
+	return nil
+}
+
+// holdKept makes the App's kept instances hold back their clients. It returns when that is in effect.
+func (r *run) holdKept(ctx context.Context) error {
+	for _, rep := range r.replicas {
+		if rep.Creates() || r.holdTag(rep) == "" {
+			continue
+		}
+		if err := retry.WhileTemporary(ctx, r.Clock, func() error { return r.hold(ctx, rep.Current, r.holdTag(rep)) }); err != nil {
+			return failedTo("hold back the clients of "+rep.Current.Name, err)
+		}
+	}
+	return nil
+}
+
+func (r *run) hold(ctx context.Context, i *inventory.Instance, tag string) error {
+	config := map[string]string{}
+	if container.HasOutdatedLauncher(i.Config) { // stopOutdated has made sure that the instance is stopped
+		raw, _, err := r.Incus.GetInstance(ctx, i.Name)
+		if err != nil {
+			return err
+		}
+		program, settings := container.CurrentLauncher(raw)
+		if err := r.instances.PushFile(ctx, i.Name, program); err != nil {
+			return fmt.Errorf("could not update its launcher: %w", err)
+		}
+		config = settings
+	}
+	config[launcher.HoldKey] = tag
+	if err := r.instances.Tag(ctx, i.Name, i.Description, config); err != nil || !i.Running() {
+		return err
+	}
+
+	for end := r.Clock.Now().Add(holdTimeout); ; {
+		inEffect, _, err := r.instances.ReadFile(ctx, i.Name, launcher.HoldFile)
+		if err != nil || inEffect == tag {
+			return err
+		}
+		if r.Clock.Now().After(end) {
+			return errors.New("its launcher doesn't respond. Restart the instance, and apply again")
+		}
+		if err := r.Clock.Sleep(ctx, holdInterval); err != nil {
+			return retry.ExplainCancel(err)
+		}
+	}
+}
+
+// release lets the clients of a replica in.
+func (r *run) release(ctx context.Context, rep *replica) error {
+	if !rep.isHeld {
+		return nil
+	}
+
+	name, description := rep.next.Name, rep.want.Spec.InPlace.Description
+	if !rep.Creates() && rep.next.Seen == nil { // no step has changed the kept instance
+		name, description = rep.Current.Name, rep.Current.Description
+	}
+	if err := r.removeHold(ctx, name, description); err != nil {
+		return err
+	}
+	rep.isHeld = false
+	return nil
+}
+
+func (r *run) removeHold(ctx context.Context, instance, description string) error {
+	_, err := retry.Gone(retry.WhileTemporary(ctx, r.Clock, func() error {
+		return r.instances.Tag(ctx, instance, description, map[string]string{launcher.HoldKey: ""})
+	}))
+	return failedTo("let the clients of "+instance+" in", err)
+}
+
+func (r *run) releaseAll(ctx context.Context) error {
+	var errs []error
+	for _, rep := range r.replicas {
+		errs = append(errs, r.release(ctx, rep))
+	}
+	return errors.Join(errs...)
+}
+
+// releaseKept lets the clients of the kept instances in during a rollback, once the data is restored.
+func releaseKept(b *rollback, ctx context.Context) error {
+	for _, rep := range b.replicas {
+		if rep.Creates() {
+			continue
+		}
+		if err := b.release(ctx, rep); err != nil {
+			b.left = append(b.left, fmt.Sprintf("Could not %s.", err))
+		}
+	}
+	return nil
+}
+
+// releaseLeftovers lets the clients of the active instances in, if an interrupted apply hasn't. By now, that apply is committed or rolled back.
+func releaseLeftovers(r *run, ctx context.Context) error {
+	for _, key := range r.seen.Keys() {
+		i := r.seen.Replicas[key].Active
+		if i == nil || i.Unreachable() || i.Config[launcher.HoldKey] == "" {
+			continue
+		}
+		if err := r.removeHold(ctx, i.Name, i.Description); err != nil {
+			return r.partwayFailure("let the clients of "+i.Name+" in", i.Name, r.asFailure(err).Cause)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,75 @@
+package rollout
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
+)
+
+// unheldClientProblems refuses an update whose rollback could remove the writes of clients that can't be held back.
+func (r *run) unheldClientProblems() []inventory.Problem {
+	old := r.seen.First()
+	restoresOwnData := r.plan.Strategy == plan.Recreate && r.plan.Has(plan.Replace) && len(r.want.App.Volumes) > 0 && !r.want.App.IsService()
+	isAtRisk := restoresOwnData || (r.want.Stack == plan.StackRecreate && !r.want.StaysOpen && !r.want.Stopped)
+	if old == nil || !isAtRisk || !r.want.ProtectsWrites() || r.plan.RestorePoint != "" {
+		return nil
+	}
+
+	clients, why := r.want.Neighbours.InNamespace, "it shares the network of the service"
+	if reason := r.whyCannotHold(old); reason != "" {
+		clients, why = slices.Concat(clients, r.directClients(old)), reason
+	}
+	if len(clients) == 0 {
+		return nil
+	}
+
+	setting := "rollout = { early_clients = true }"
+	if service := r.want.App.Config[app.KeyService]; service != "" {
+		setting = fmt.Sprintf("overrides = { %q = { early_clients = true } }", service)
+	}
+	return []inventory.Problem{inventory.Refusal("%s could write to the new version before it has passed its health gate, and a rollback would "+
+		"remove those writes. The provider can't hold that back, because %s. To update anyway, at best while nobody writes, set:\n\n  %s",
+		joinUnique(clients), why, setting)}
+}
+
+// whyCannotHold predicts canHold before the image is known. It returns the reason why the App's instances can't hold back their clients, or "".
+func (r *run) whyCannotHold(old *inventory.Instance) string {
+	switch {
+	case !old.IsContainerImage():
+		return old.Name + " doesn't run a container image"
+	case !container.AllowsLowLevel(r.site):
+		return "its project forbids low-level options"
+	case !container.AllowsHold(r.site, r.plan.Rendered[old.Tags.Replica].Spec):
+		return "security.guestapi is off, or raw.lxc sets the command"
+	case !old.Watched && !r.plan.Has(plan.Replace):
+		return old.Name + " is from an early release of the provider. Any new variable replaces it"
+	}
+	return ""
+}
+
+// directClients describes the known clients that reach an instance without a published port.
+func (r *run) directClients(old *inventory.Instance) []string {
+	clients := slices.Concat(r.want.Neighbours.Clients, r.want.Neighbours.Tunnels)
+	if _, hasFixedAddress := app.WithoutAddresses(r.want.App.Devices); hasFixedAddress && !r.want.App.IsService() {
+		clients = append(clients, "clients at the fixed address of "+old.Name)
+	}
+	if r.want.Endpoint != nil {
+		clients = append(clients, "clients of the endpoint")
+	}
+
+	for _, raw := range r.seen.Project.Instances {
+		name := raw.Config[app.KeyApp]
+		kind, err := r.Types.Get(raw.Config[app.KeyType])
+		isToldToStayAway := err == nil && kind.Type().TracksReplicas() // a proxy gets only the addresses of promoted instances
+		isUser := slices.Contains(slices.Collect(maps.Values(app.Uses(raw.Config))), r.appName)
+		if isUser && !isToldToStayAway && !r.group.hasApp(name) && app.StackOf(raw.Config) == "" {
+			clients = append(clients, fmt.Sprintf("App %q", name))
+		}
+	}
+	return clients
+}

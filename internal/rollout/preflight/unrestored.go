@@ -1,0 +1,121 @@
+package preflight
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/database"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
+)
+
+// A new image may migrate a database. If that database is outside the restore point, a rollback would start the old version on the migrated data. This
+// file refuses such an update until the user has moved the database or accepted the risk. Other files outside the restore point are left as in Docker.
+
+// searchTimeout limits the search of one mount, because a share may hang.
+const searchTimeout = 30 * time.Second
+
+// outsideMount is a writable mount whose data a rollback doesn't restore.
+type outsideMount struct {
+	name string // as the user writes it in rollout.unrestored
+	at   string // the path in the instance
+	fix  string // how to get the data into the restore point
+}
+
+// UnrestoredProblems returns a refusal for each database outside the restore point that a new image could change.
+func UnrestoredProblems(ctx context.Context, c PlannedChange) (all []inventory.Problem) {
+	old := c.Seen.First()
+	if old == nil || !c.meetsNewImage() || c.Plan.RestorePoint != "" {
+		return nil
+	}
+
+	refuse := func(name, finding, fix string) {
+		all = append(all, inventory.Refusal("%s. A rollback doesn't restore that, so the old version could find a database that the new image "+
+			"has migrated. %sTo accept this risk, set:\n\n  rollout = { unrestored = [%q] }", finding, fix, name))
+	}
+	for _, m := range c.outsideMounts() {
+		if c.acceptsUnrestored(m.name) {
+			continue
+		}
+		if file := c.findDatabase(ctx, old, m.at); file != "" {
+			refuse(m.name, fmt.Sprintf("%s has a database (%s)", m.name, path.Join(m.name, strings.TrimPrefix(file, m.at))), m.fix)
+		}
+	}
+	for _, name := range c.Want.Neighbours.Databases {
+		if !c.acceptsUnrestored(name) && c.Plan.Has(plan.Replace) {
+			refuse(name, "it uses "+name+", the database of another stack", "Back that database up before an update, or move it into this stack. ")
+		}
+	}
+	return all
+}
+
+// meetsNewImage reports whether a new image runs on the App's data after the change.
+func (c PlannedChange) meetsNewImage() bool {
+	if c.Want.App.IsService() {
+		return c.Want.MeetsNewImage
+	}
+	before := c.Want.Prior.Config
+	return c.Plan.Has(plan.Replace) && ((before != nil && !c.Want.HasImage(before.App.Image)) || c.Plan.ChangesDigest(c.Want.Expected))
+}
+
+func (c PlannedChange) acceptsUnrestored(name string) bool {
+	return slices.ContainsFunc(c.Want.Rollout.Accepted.Unrestored, func(accepted string) bool { return app.PathIsWithin(name, path.Clean(accepted)) })
+}
+
+// outsideMounts returns the folders of the server, the shares and the external volumes to which the App can write.
+func (c PlannedChange) outsideMounts() (all []outsideMount) {
+	a := c.Want.App
+	for _, name := range slices.Sorted(maps.Keys(a.Devices)) {
+		device := a.Devices[name]
+		folder, isData := app.ServerDataPath(device)
+		if !isData || app.IsTrue(device["readonly"]) {
+			continue
+		}
+
+		fix := "Move the data into a volume. "
+		if a.IsService() && device[app.KeyShared] == "" {
+			fix = fmt.Sprintf("To copy the folder into a volume, which rollbacks restore, set:\n\n  adopt_folders = [%q]\n\n", folder)
+		}
+		all = append(all, outsideMount{folder, device["path"], fix})
+	}
+	for _, share := range a.Container.Options.Shares {
+		if !share.ReadOnly {
+			all = append(all, outsideMount{share.String(), share.Path, "Move the data into a local volume. "})
+		}
+	}
+	for _, v := range a.Volumes {
+		if a.IsService() && v.Existing != "" && !v.ReadOnly {
+			all = append(all, outsideMount{v.Existing, v.Path, "Move the data into a volume that isn't external. "})
+		}
+	}
+	return all
+}
+
+// findDatabase returns the path of a database's file or folder in a mount of the old instance, or "". Incus doesn't show the mounts of a stopped
+// instance, so then only its image can tell.
+func (c PlannedChange) findDatabase(ctx context.Context, old *inventory.Instance, mount string) string {
+	if folder := database.FolderOf(old); folder != "" && app.PathIsWithin(folder, mount) && !c.isCoveredBelow(folder, mount) {
+		return folder
+	}
+
+	ctx, stop := context.WithTimeout(ctx, searchTimeout)
+	defer stop()
+	found, _ := c.Incus.UseTarget(anyNode).SearchFolder(ctx, incus.FileTree{Instance: old.Name}, mount, func(e incus.Entry) bool {
+		return !c.isCoveredBelow(e.Path, mount) && database.IsFileOfOne(e)
+	})
+	return found
+}
+
+// isCoveredBelow reports whether a path in a mount belongs to a volume or to another disk that is mounted inside it.
+func (c PlannedChange) isCoveredBelow(name, mount string) bool {
+	covers := func(at string) bool { return len(at) > len(mount) && app.PathIsWithin(name, at) }
+	volume, _ := c.Want.App.VolumeAt(name)
+	return covers(volume.Path) || slices.ContainsFunc(slices.Collect(maps.Values(c.Want.App.Devices)), func(d map[string]string) bool { return covers(d["path"]) })
+}
