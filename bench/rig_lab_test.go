@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/terraform"
@@ -74,6 +76,7 @@ provider "homelabops" {
 	r.must(err)
 	r.built = built.Dir
 	r.Workspace = built.In(b.TempDir())
+	r.Env = append(slices.Clone(r.Env), app.DescribeVariable+"=1") // for the plan's estimate of the downtime
 	r.must(r.Write("provider.tf", r.provider))
 	return r
 }

@@ -59,7 +59,7 @@ locals {
   backup = { to = homelabops_backup.offsite.id, drill_every = "30d", max_pause = "10m" }
 
   # Each update is rehearsed, so its stop can be short. A dir pool can't rehearse: write {} there.
-  unattended = { rehearse = true, min_healthy_time = "0s", settle_time = "10s" }
+  unattended = { rehearse = true, min_healthy_time = "3s" }
 }
 
 resource "homelabops_stack" "vault" {

@@ -18,7 +18,7 @@ func TestPlanEstimatesTheDowntimeFromTheLastUpdate(t *testing.T) {
 	w := NewWorld(t, incustest.WithPool("plain", "dir"))
 	r := w.App()
 	at := func(version string, changes ...Values) Values {
-		rollout := Values{"rollout": Values{"allow_downtime": true, "min_healthy_time": "20s", "healthy_deadline": "3m"}}
+		rollout := Values{"rollout": Values{"allow_downtime": true, "early_clients": true, "min_healthy_time": "20s", "healthy_deadline": "3m"}}
 		return Web(append([]Values{storing("/data"), rollout, {"replicas": 1, "image": "web/" + version}}, changes...)...)
 	}
 	r.MustApply(at("1.0.0"))

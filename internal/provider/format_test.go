@@ -17,7 +17,7 @@ import (
 // withAllStored returns an App with an instance, a volume and an endpoint.
 func withAllStored() Values {
 	config := Web()
-	config["replicas"], config["rollout"] = "1", Values{"allow_downtime": true}
+	config["replicas"], config["rollout"] = "1", Values{"allow_downtime": true, "early_clients": true}
 	config["volumes"] = Values{"data": Values{"path": "/data"}}
 	config["endpoint"] = Values{"listen_address": "203.0.113.7", "ports": []any{Values{"listen": 80}}}
 	return config

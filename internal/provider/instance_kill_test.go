@@ -17,7 +17,8 @@ func TestInstanceConvergesAfterAKilledUpdate(t *testing.T) {
 	for name, one := range map[string]killed{
 		"blue-green": {(*World).Machine, "nas", Nas(Probed)},
 		"recreate": {(*World).Machine, "nas", Nas(Probed, Values{
-			"rollout": Values{"allow_downtime": true}, "network": incustest.DefaultNetwork, "static_ip": "10.99.0.20", "volumes": Values{"data": Values{"path": "/data"}},
+			"rollout": Values{"allow_downtime": true, "early_clients": true},
+			"network": incustest.DefaultNetwork, "static_ip": "10.99.0.20", "volumes": Values{"data": Values{"path": "/data"}},
 		})},
 		"App with a volume": {(*World).App, "web", Keeper(Allowed)},
 	} {

@@ -76,6 +76,8 @@ func instanceWithAnAddressIsRecreated(t *testing.T) {
 	config["image"] = "web/1.1.0"
 	Says(t, r.Plan(config).Diagnostics, "Change refused", `Instance "nas"`, "fixed MAC", "static address 10.99.0.20", "volume data (at /data)", "allow_downtime", "terraform destroy -refresh=false")
 	config["rollout"] = Values{"allow_downtime": true}
+	Says(t, r.Plan(config).Diagnostics, "Change refused", "clients at the fixed address of nas could write", "doesn't run a container image")
+	config["rollout"] = Values{"allow_downtime": true, "early_clients": true}
 	c = r.Plan(config)
 	w.MustNot("plan", c.Diagnostics)
 	Warns(t, c.Diagnostics, `Instance "nas" will be down for about `, "can take up to 30m", "only one instance can use", "static address 10.99.0.20")
@@ -167,7 +169,7 @@ func userKeysSetOutsideTerraformAreKept(t *testing.T) {
 	}
 	// A replacement of the instance keeps keys that were set outside Terraform.
 	to := config(Values{"user.owner": "bob"})
-	to["image"] = "web/1.1.0"
+	to["image"], to["rollout"] = "web/1.1.0", Values{"discard": []any{"/"}}
 	r.MustApply(to)
 	r.Expect("generation", "1")
 	if note("user.owner") != "bob" || note("user.mine") != "yes" {

@@ -9,7 +9,7 @@ import (
 
 const outsidePoints = "Data outside restore points"
 
-func TestEachUpdateOfAStackNamesTheDataThatNoRollbackRestores(t *testing.T) {
+func TestReturnNamesTheDataThatItDoesNotRestore(t *testing.T) {
 	t.Parallel()
 	s := NewShop(t)
 	s.Compose(`services:
@@ -22,42 +22,21 @@ volumes: {own: }
 	s.Config = With(s.Config, "overrides", Values{"web": Values{"devices": Values{"uploads": disk}}})
 	s.MustApply(s.Config)
 
-	back := With(s.Tag("1.1.0"), "restore_point", "shop-g1")
-	for _, config := range []Values{s.Tag("1.1.0"), s.Tag("1.0.0"), back} {
-		s.MustNot("refresh", s.Refresh())
-		c := s.Plan(config)
-		WarnsOf(t, c.Diagnostics, outsidePoints, "/srv/appdata", "/srv/uploads")
-		Omits(t, c.Diagnostics, "/srv/music", "/run/dbus")
-		s.MustNot("apply", s.CarryOut(c))
-	}
-
-	Omits(t, s.Plan(back).Diagnostics, outsidePoints)
-	withoutData := s.Plan(With(back, "variables", Values{"TAG": "1.1.0", "LOG": "debug"}))
-	withoutData.Expect(t, "rollout_plan.strategy", "replace")
-	Omits(t, withoutData.Diagnostics, outsidePoints)
+	s.AppliesWithout(s.Tag("1.1.0"), outsidePoints)
+	s.MustNot("refresh", s.Refresh())
+	c := s.Plan(With(s.Tag("1.0.0"), "restore_point", "shop-g0"))
+	WarnsOf(t, c.Diagnostics, outsidePoints, "/srv/appdata", "/srv/uploads")
+	Omits(t, c.Diagnostics, "/srv/music", "/run/dbus")
 }
 
-func TestEachUpdateOfAnAppOrAnInstanceNamesTheDataThatNoRollbackRestores(t *testing.T) {
-	t.Parallel()
-	w := NewWorld(t)
-	folder := Values{"devices": Values{"photos": Values{"type": "disk", "source": "/srv/photos", "path": "/photos"}}}
-	consent := Values{"rollout": Values{"allow_downtime": true}}
-	for r, config := range map[*TestResource]Values{w.App(): Keeper(folder, consent), w.Machine(): Nas(folder, consent)} {
-		r.MustApply(config)
-		Omits(t, r.Plan(With(config, "description", "new")).Diagnostics, outsidePoints)
-		for _, image := range []string{"web/1.1.0", "web/1.0.0"} {
-			r.AppliesWith(With(config, "image", image), outsidePoints, "/srv/photos")
-		}
-	}
-}
-
-func TestEachUpdateSaysThatAVersionIsNotChecked(t *testing.T) {
+func TestUpdateSaysThatAVersionIsNotChecked(t *testing.T) {
 	t.Parallel()
 	s := RunningShop(t)
 	app, config := s.App(), Web(Values{"health": nil, "endpoint": nil})
 	app.MustApply(config)
+	s.AppliesWith(s.Tag("1.1.0"), "No health check", "cron", "is not rolled back")
+	s.AppliesWithout(s.Tag("1.0.0"), "No health check")
 	for _, version := range []string{"1.1.0", "1.0.0"} {
-		s.AppliesWith(s.Tag(version), "No health check", "cron", "is not rolled back")
 		app.AppliesWith(With(config, "image", "web/"+version), "No health check", "is not rolled back")
 	}
 }

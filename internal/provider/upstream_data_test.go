@@ -28,15 +28,15 @@ func TestPlanAndRollbackNameUpstreamsWithData(t *testing.T) {
 	failing := func(name string, upstreams ...string) Values {
 		return Web(stateful(name, "2.0.0-bad", upstreams...), Values{"rollout": Values{"healthy_deadline": "15s"}})
 	}
-	c := wiki.Plan(failing("wiki", "db", "web"))
-	Warns(t, c.Diagnostics, "Upstream data is not rolled back", "data of upstream App db.", "back it up first")
-	Says(t, wiki.CarryOut(c), "Rolled back", BadVersion, "data of upstream App db was not rolled back", "restore it from a backup")
+	undecided := With(failing("wiki"), "upstreams", Values{"db": Values{"app": "db"}, "web": Values{"app": "web"}})
+	Says(t, wiki.Plan(undecided).Diagnostics, "Change refused", "would not restore the data of upstream App db,", "restore = true", "restore = false")
+	Says(t, wiki.Apply(failing("wiki", "db", "web")), "Rolled back", BadVersion, "data of upstream App db was not rolled back", "restore it from a backup")
 
 	reconfigured := stateful("wiki", "1.0.0", "db", "web")
 	reconfigured["environment"] = Values{"LOG": "debug"}
 	quiet("a plan that keeps the image", Texts(wiki.Plan(reconfigured).Diagnostics))
 
-	c = shop.Plan(failing("shop", "web"))
+	c := shop.Plan(failing("shop", "web"))
 	quiet("the update of an App with a stateless upstream", Texts(c.Diagnostics)+Texts(shop.CarryOut(c)))
 
 	w.Incus.FailNth(1, incustest.To(http.MethodPost, "/1.0/instances"), http.StatusBadRequest, "Invalid devices")

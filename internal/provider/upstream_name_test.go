@@ -14,10 +14,11 @@ import (
 // stateful returns an App with data that uses the given Apps as upstreams.
 func stateful(name, version string, upstreams ...string) Values {
 	config := Web(Values{"name": name, "type": "generic-stateful", "image": "web/" + version, "replicas": 1, "endpoint": nil, "volumes": Values{"data": Values{"path": "/data"}}})
+	config["rollout"] = Values{"early_clients": true}
 	if len(upstreams) > 0 {
 		all := Values{}
 		for _, other := range upstreams {
-			all[other] = Values{"app": other}
+			all[other] = Values{"app": other, "restore": false}
 		}
 		config["upstreams"] = all
 	}

@@ -28,9 +28,12 @@ const (
 	holdInterval = 50 * time.Millisecond
 )
 
+// isInJointRollout reports whether the App is updated together with the others of its group. r.plan.Joint tells that only if the App gets new instances.
+func (r *run) isInJointRollout() bool { return r.group.isJoint() && !r.want.StartsFirst() }
+
 // restoresData reports whether a rollback of the replica would restore data that clients can write.
 func (r *run) restoresData(rep *replica) bool {
-	if !r.plan.Joint {
+	if !r.isInJointRollout() {
 		return rep.Steps.Has(plan.SnapshotOld) && rep.Current != nil && len(rep.Current.Mounts) > 0
 	}
 	return !r.want.LeavesData() && slices.ContainsFunc(r.group.runs, func(other *run) bool {
@@ -60,9 +63,9 @@ func (r *run) holdFactsOf(rep *replica) holdFacts {
 
 // holdOf returns the hold of the instance that a replica has after the update, without its Admits.
 func (r *run) holdOf(rep *replica) launcher.Hold {
-	takesPart := rep.Creates() || (r.plan.Joint && rep.Current != nil && rep.Action != plan.Remove && rep.Action != plan.Skip && !r.want.Stopped)
+	takesPart := rep.Creates() || (r.isInJointRollout() && rep.Current != nil && rep.Action != plan.Remove && rep.Action != plan.Skip && !r.want.Stopped)
 	usesOtherNamespace := r.want.App.Container.Options.Network.JoinedInstance != "" // the filter of that namespace covers the instance
-	if !takesPart || usesOtherNamespace || !r.canHold(rep) || (!r.plan.Joint && !r.restoresData(rep)) {
+	if !takesPart || usesOtherNamespace || !r.canHold(rep) || (!r.isInJointRollout() && !r.restoresData(rep)) {
 		return launcher.Hold{}
 	}
 
@@ -92,7 +95,7 @@ func (r *run) admittedSenders(rep *replica) (all []netip.Prefix) {
 	for _, other := range r.group.runs {
 		for _, peer := range other.replicas {
 			// If the replicas of an App are replaced one by one, the others keep serving, and may form a cluster with the new instance.
-			isSibling := !r.plan.Joint && peer != rep
+			isSibling := !r.isInJointRollout() && peer != rep
 			if address := other.addressOf(peer); address.Is4() && (isSibling || (!other.canHold(peer) && !other.holdFactsOf(peer).isOutsider())) {
 				all = append(all, netip.PrefixFrom(address, address.BitLen()))
 			}

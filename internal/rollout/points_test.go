@@ -102,14 +102,16 @@ func TestDataOfAnOwnedUpstreamGoesBackOnlyWithItsApp(t *testing.T) {
 	})
 }
 
-func TestPlanWarnsOfThePortsOfAnOwnedUpstream(t *testing.T) {
+func TestPlanRefusesTheOtherClientsOfAnOwnedUpstream(t *testing.T) {
 	withWiki(t, incustest.DefaultPool, func(t *testing.T, w *wiki) {
 		db := w.db("1.0.0")
 		db.App.Ports = published(t, "127.0.0.1:5432:5432")
 		w.Must(w.Apply(t.Context(), db))
-		if found := w.plans(w.request("1.1.0", "")); !strings.Contains(found, "Upstream has other clients") {
-			t.Errorf("the plan reports %q", found)
-		}
+		update := w.request("1.1.0", "")
+		update.Rollout.HasSettleTime = false
+		w.refuses(update, "clients of its ports or its endpoint could write to it")
+		update.Rollout.Accepted.EarlyClients = true
+		w.Must(w.Apply(t.Context(), update))
 	})
 }
 

@@ -77,7 +77,7 @@ func closeKeptPorts(r *run, ctx context.Context) error {
 
 // startsWithPorts reports whether the instance that a replica has after the update may have its NAT devices before the update is final.
 func (r *run) startsWithPorts(rep *replica) bool {
-	return r.want.App.IsService() && r.plan.Joint && !r.want.Ended && (r.holdOf(rep).Blocks || r.want.LetsClientsInEarly())
+	return r.want.App.IsService() && r.isInJointRollout() && !r.want.Ended && (r.holdOf(rep).Blocks || r.want.LetsClientsInEarly())
 }
 
 // forwardPortsEarly gives the stopped instance of a replica its NAT devices, if it may have them already.

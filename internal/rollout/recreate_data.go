@@ -251,8 +251,7 @@ func closeJournal(r *run, ctx context.Context) error {
 }
 
 // preserveFailedData records in the journal that the rollback must save the current data as a restore point, if any instance has run on that data.
-// Clients may have written to it even though the ports were closed: a proxy on a shared network or a dependent App reaches a service as soon as it
-// listens, including a service that the update has only restarted.
+// The user may have let clients in early, and even a version without clients can have fetched something that exists nowhere else, such as mail.
 func preserveFailedData(b *rollback, ctx context.Context) error {
 	g := b.group
 	// The data is saved unless no instance has run on it, the user has set keep_failed_data = false, or the failed version has run on a copy on

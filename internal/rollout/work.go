@@ -46,8 +46,8 @@ func sampleBaselineWork(lead *run, ctx context.Context) error {
 	return nil
 }
 
-// meteredInstances returns the instances whose activity may be caused by the update. It leaves out old instances that are being replaced, because
-// their activity comes from clients.
+// meteredInstances returns the instances whose activity may be caused by the update. It leaves out old instances that are being replaced, and those
+// that are held out, because their activity comes from clients.
 func (g *group) meteredInstances(ctx context.Context) ([]work.Instance, error) {
 	project, err := inventory.ReadProject(ctx, g.runs[0].Incus, inventory.NoStates)
 	if err != nil {
@@ -55,7 +55,7 @@ func (g *group) meteredInstances(ctx context.Context) ([]work.Instance, error) {
 	}
 	return g.runningIn(project, func(r *run, raw incus.Instance) bool {
 		isNew := raw.Config[app.KeyRun] == r.id // this apply has created it
-		return !r.plan.Has(plan.Replace) || isNew
+		return isNew || (!r.plan.Has(plan.Replace) && !slices.ContainsFunc(r.replicas, r.isHeldOut))
 	}), nil
 }
 

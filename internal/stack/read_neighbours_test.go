@@ -15,10 +15,11 @@ func TestWhoHasDataInCommonWithAService(t *testing.T) {
 		"volumes: [/data]":                           "",
 		"networks: [edge]":                           "",
 		"networks: [edge], command: [http://web]":    "",
-		"networks: [edge], volumes: [/data]":         `stack "o"`,
+		"networks: [edge], volumes: [/data]":         "clients on its shared networks",
 		"networks: [edge], environment: {HOST: s3}":  `the data of s3 in stack "o"`,
 		"networks: [edge], command: [http://o-s3/a]": `the data of s3 in stack "o"`,
-		"networks: [data]":                           `the data of pg in stack "f"`,
+		"networks: [data]":                           "",
+		"networks: [data], environment: {HOST: pg}":  `the data of pg in stack "f"`,
 	} {
 		file := "services: {web: {image: example/web, " + keys + "}}\nnetworks: {edge: {external: true}, data: {external: true}}"
 		change := draftOf(t, file).Plan(nil, PrivateState{})

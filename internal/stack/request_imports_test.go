@@ -56,7 +56,7 @@ func TestWhichDataAnImportLeavesOut(t *testing.T) {
 
 		got := f.withDataChecks(storagePlan{imports: c.imports})
 		checks := len(got.imports) > 0 && len(got.imports[0].NeededFolders) > 0
-		if (len(got.warnings) > 0) != c.warns || checks != c.checks {
+		if (len(got.warnings) > 0 || got.refusal != nil) != c.warns || checks != c.checks {
 			t.Errorf("%s: it checks the import: %t, and warns: %v", c.what, checks, got.warnings)
 		}
 	}

@@ -78,7 +78,7 @@ func TestHowAVolumeGetsItsData(t *testing.T) {
 		{"one whose part is imported", Storage{}, []edit{inUse, otherSource}, "", ""},
 		{"an import that a service writes to", from("/srv"), []edit{inUse}, importsStopped, "Folder is copied"},
 		{"an import that has failed", from("/srv"), []edit{unfinished}, importsStopped, "Folder is copied"},
-		{"its rest, without an import", Storage{}, []edit{unfinished}, "", "Import is unfinished"},
+		{"its rest, without an import", Storage{}, []edit{unfinished}, "", "refused: volume shop-data has what the import"},
 		{"a missing archive", from("a.tar"), []edit{noArchive}, "", "the machine that runs Terraform"},
 		{"Docker has no such volume", from(FromDocker), nil, "", "only for a named volume"},
 		{"a backup comes first", from("/srv"), []edit{fromBackup}, "", ""},

@@ -31,6 +31,10 @@ var tables = []table{
 		},
 	},
 
+	// Who reaches a new version before its update is final.
+	{path: "internal/rollout/hold_rules_test.go", rules: []string{"hold_rules.go"}},
+	{path: "internal/app/collation/collation_test.go", rules: []string{"collation.go"}},
+
 	// What the backup of a cluster has, and with which data a new cluster starts.
 	{path: "internal/operation/recovery/decide_cluster_test.go", rules: []string{"decide_cluster.go"}},
 	{path: "internal/server/restore/cluster_check_test.go", rules: []string{"cluster_check.go problems"}},
@@ -247,7 +251,7 @@ var tables = []table{
 	// The phases of an apply.
 	{
 		path:  "internal/operation/apply_test.go",
-		rules: []string{"apply.go kind runPhases", "move.go needsAbandonedInstances", "phases.go mayCleanUp", "check.go unprotectedDataWarnings"},
+		rules: []string{"apply.go kind runPhases", "move.go needsAbandonedInstances", "phases.go mayCleanUp", "check.go returnWarnings"},
 	},
 
 	// Backups.
@@ -277,7 +281,7 @@ var tables = []table{
 	{path: "internal/server/volume/name_test.go", rules: []string{"name.go NamesOf"}},
 	{path: "internal/server/network/allocate_test.go", rules: []string{"allocate.go keepsVacantSlot claimsSlot"}},
 	{path: "internal/guest/launcher/nat/nat_test.go", rules: []string{"nat.go forwardsTo Classify isOutdated matches"}},
-	{path: "internal/guest/launcher/nat/wait_test.go", rules: []string{"wait.go", "instance.go", "closed.go destinationMatch"}},
+	{path: "internal/guest/launcher/nat/wait_test.go", rules: []string{"wait.go", "instance.go"}},
 	{path: "internal/server/network/surplus_test.go", rules: []string{"surplus.go"}},
 	{path: "internal/stack/deploy/stack_test.go", rules: []string{"stack.go layoutAfter"}},
 	{

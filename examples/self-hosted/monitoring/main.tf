@@ -33,7 +33,7 @@ resource "homelabops_app" "grafana" {
   deployment_mode = "standalone"
 
   environment = { GF_SECURITY_ADMIN_PASSWORD__FILE = "/etc/homelab-ops/secrets/admin" }
-  upstreams   = { prometheus = { app = homelabops_app.prometheus.id } }
+  upstreams   = { prometheus = { app = homelabops_app.prometheus.id, restore = false } } # Grafana only reads
   volumes     = { data = { path = "/var/lib/grafana", size = "5GiB" } }
   ports       = ["3000:3000"]
   health      = { http = { port = 3000, path = "/api/health" } }

@@ -114,7 +114,7 @@ func RolloutAttribute(replicas bool) schema.Attribute {
 			"Defaults to `168h`.", Validators: []validator.String{durationText{}}}
 		attributes["allow_reindex"] = schema.BoolAttribute{
 			Optional: true,
-			MarkdownDescription: "Let a PostgreSQL cluster move to an image that [sorts text differently](../guides/databases.md#text-indexes), " +
+			MarkdownDescription: "Let a PostgreSQL cluster move to an image that [sorts text differently](../guides/upgrade-database.md#text-indexes), " +
 				"and rebuild its indexes while it serves. Defaults to `false`.",
 		}
 		attributes["drain_timeout"] = DrainTimeoutAttribute()

@@ -12,8 +12,13 @@ func Of(err error) string {
 	return End(strings.ToUpper(text[:1]) + text[1:])
 }
 
-// End returns text with a full stop at the end.
-func End(text string) string { return strings.TrimSuffix(text, ".") + "." }
+// End returns text with a full stop at the end, unless it ends with an indented line of configuration.
+func End(text string) string {
+	if at := strings.LastIndex(text, "\n"); at >= 0 && strings.HasPrefix(text[at:], "\n  ") && strings.Contains(text[at:], " = ") {
+		return text
+	}
+	return strings.TrimSuffix(text, ".") + "."
+}
 
 // Shorten cuts a text of more than limit bytes after a word.
 func Shorten(text string, limit int) string {

@@ -20,7 +20,8 @@ import (
 // rootDiskProblems returns a refusal for the data that the task would delete. image is nil if the new image's configuration is unknown.
 func (c PlannedChange) rootDiskProblems(ctx context.Context, t plan.Task, image *app.ImageConfig) (all []inventory.Problem) {
 	old := t.Current
-	if t.Action != plan.Replace || old == nil || c.Want.App.IsService() || c.Want.Rollout.Accepted.Discards("/") {
+	isOnServer := c.Seen.Replicas[t.Replica.Key] != nil && c.Seen.Replicas[t.Replica.Key].Active != nil
+	if t.Action != plan.Replace || !isOnServer || c.Want.App.IsService() || c.Want.Rollout.Accepted.Discards("/") {
 		return nil
 	}
 	if old.IsImported() {

@@ -110,5 +110,5 @@ func (s *Store) saveFailedData(ctx context.Context, p Point, keep Keeping) error
 
 // KeptText returns the message that tells the user which restore point contains the writes to a failed version.
 func KeptText(name string) string {
-	return fmt.Sprintf("Clients may have written to the new version. Its last data is kept as restore point %s.", name)
+	return fmt.Sprintf("The last data of the new version is kept as restore point %s.", name)
 }

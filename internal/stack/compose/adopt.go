@@ -159,7 +159,7 @@ func (c *converter) noteDatabase() {
 	}
 	for _, share := range c.App.Container.Options.Shares {
 		if !share.ReadOnly && isDataPath(share.Path) {
-			c.notes.Addf(Unprotected, "service %s keeps its data on the share %s. No rollback restores it, and it can be damaged if the share goes away. "+
+			c.noteOnce(Unprotected, "service %s keeps its data on the share %s. No rollback restores it, and it can be damaged if the share goes away. "+
 				"Move it into a volume.", c.config.Name, share)
 		}
 	}
@@ -189,8 +189,9 @@ func (r *reader) noteUnprotectedDatabases() {
 		folders = append(folders, d.Folder)
 	}
 	slices.Sort(places)
-	r.notes.Addf(Unprotected, "%s. If an update fails, the old version starts on what the new one has left there. To have that data restored, set:\n\n  %s",
+	text := fmt.Sprintf("%s. No rollback restores that, so the plan will refuse a new image. To have that data restored, set:\n\n  %s",
 		strings.Join(places, ", and "), AdoptLine(folders))
+	r.notes.Add(app.Warning{Title: Unprotected, Text: text, Kind: app.ShownOnce})
 }
 
 // AdoptLine formats folders as the Terraform argument adopt_folders, sorted and without duplicates.

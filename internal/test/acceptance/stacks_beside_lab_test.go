@@ -115,7 +115,7 @@ func TestOfficialRollbackIsTrueForCachesUnloggedTablesAndOtherStacks(t *testing.
 	sharesDatabase := strings.NewReplacer("image: probe", savingCache, "29432", "29433", "configs: [hba]", "configs: [hba]\n    networks: [default, data]")
 	run.file("shop/compose.yaml", sharesDatabase.Replace(besideFile)+"networks: {data: {name: data}}")
 	run.file("other/compose.yaml", `networks: {default: {name: data}}
-services: {app: {image: "example/service:${TAG}", restart: always, environment: {STANDIN_FAILS: 1}}}`)
+services: {app: {image: "example/service:${TAG}", restart: always, environment: {STANDIN_FAILS: 1, DB_HOST: db}}}`)
 	config := func(shop, other int) string {
 		const tag = "variables = { TAG = %d }"
 		return s.provider() + stack("shop", fmt.Sprintf(tag, shop)) + stack("other", fmt.Sprintf(tag, other))
@@ -124,7 +124,7 @@ services: {app: {image: "example/service:${TAG}", restart: always, environment: 
 	s.inside("shop-db", `psql -U postgres -c "create unlogged table rows as select generate_series(1, 100)"`)
 	s.inside("shop-cache", "echo old >/jobs")
 
-	says(t, run.rollsBack(config(3, 1), failedMigration), "Data has other clients", `have written during the update: stack "other"`, "has reset shop-cache")
+	says(t, run.rollsBack(config(3, 1), failedMigration), "has reset shop-cache")
 	if got := s.shows("shop-db", `psql -U postgres -Atc "select count(*) from rows"`); got != "100" {
 		t.Errorf("the unlogged table has %s of 100 rows", got)
 	}
@@ -135,6 +135,6 @@ services: {app: {image: "example/service:${TAG}", restart: always, environment: 
 		t.Errorf("the cache has %s snapshots", got)
 	}
 
-	says(t, run.rollsBack(config(1, 3), failedMigration), "Database outside restore points", `has not restored the data of db in stack "shop"`)
+	says(t, run.fails(config(1, 3)), "the database of another stack", `rollout = { unrestored = ["shop/db"] }`)
 	run.destroy()
 }

@@ -110,9 +110,9 @@ func TestOfficialUpdatesReachTheirClosedPorts(t *testing.T) {
 		ownPort := "timeout 2 wget -q -O - http://" + h.far.Server + ":39791/release || echo closed"
 		answers := func(got string) bool { return strings.TrimSpace(got) == "1" }
 
-		changeServer(t, "nft flush ruleset", "true")
 		h.eventually("own-web", ownPort, answers)
-		h.incus("restart", "own-web")
+		changeServer(t, "nft flush ruleset", "true")
+		h.incus("restart", "own-web") // brings back the rules of Incus for the port
 		h.eventually("own-web", ownPort, answers)
 	})
 	h.expireLocks()

@@ -154,9 +154,15 @@ func TestOfficialSharedFolderSaysWhoseDataItHas(t *testing.T) {
 	s.ShareRegistry(t)
 	run := &cli{t: t, w: s.w}
 	const file = "services: {web: {image: 'example/service:${TAG}', volumes: ['KEY:/cache']}}\nvolumes: {KEY: {name: shop_uploads}}\n"
-	run.file("shop/compose.yaml", strings.ReplaceAll(file, "KEY", "uploads"))
-	shop := func(export, tag string, more ...string) string {
-		return s.block() + stack("shop", append(more, fmt.Sprintf("shared_storage = { path = %q }\nvariables = { TAG = %q }", export, tag))...)
+	key := "uploads"
+	run.file("shop/compose.yaml", strings.ReplaceAll(file, "KEY", key))
+	shop := func(export, tag string, proposed ...string) string {
+		lines := strings.Join(proposed, "\n")
+		if !strings.HasPrefix(lines, "volumes") {
+			lines += fmt.Sprintf("\nvolumes = { %q = { } }", key)
+		}
+		lines = strings.Replace(lines, fmt.Sprintf("volumes = { %q = {", key), fmt.Sprintf(`volumes = { %q = { shared = "plain files",`, key), 1)
+		return s.block() + stack("shop", lines, fmt.Sprintf("shared_storage = { path = %q }\nvariables = { TAG = %q }", export, tag))
 	}
 	folder, other := first+"/default/shop/uploads", second+"/default/shop/uploads"
 	// refuses returns the line that the refusal proposes.
@@ -190,7 +196,8 @@ func TestOfficialSharedFolderSaysWhoseDataItHas(t *testing.T) {
 	run.apply(shop(first, "2"))
 
 	t.Log("the volume gets another key, and keeps its name")
-	run.file("shop/compose.yaml", strings.ReplaceAll(file, "KEY", "media"))
+	key = "media"
+	run.file("shop/compose.yaml", strings.ReplaceAll(file, "KEY", key))
 	says(t, run.applies(shop(first, "1")), "media: "+folder, "restores all versions, but no data")
 	run.settled()
 
@@ -229,7 +236,9 @@ volumes: {programs: , films: {driver_opts: {type: nfs, device: ":/srv/nas/films"
 `)
 	base := s.patientProvider() + offsite(s.restServer())
 	config := func(more ...string) string {
-		return base + stack("shop", `shared_storage = { nfs = "localhost:/srv/nas" }`, backedUp(append(more, `folders = ["localhost:/srv/nas/films"]`)...))
+		const storage = `shared_storage = { nfs = "localhost:/srv/nas" }
+overrides = { web = { share_safe = "it has only plain files" } }`
+		return base + stack("shop", storage, backedUp(append(more, `folders = ["localhost:/srv/nas/films"]`)...))
 	}
 	const drills = `drill_every = "30d"`
 	const agent, upload = theAgent + "-m1", `/.launcher exec sh -c 'umask 77; mkdir -p /cache/new; echo upload >>/cache/new/a; cat /cache/new/a /films/a'`

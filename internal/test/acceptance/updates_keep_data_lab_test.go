@@ -55,7 +55,7 @@ volumes: {data: }
 }
 
 // The lab has one C library for each major version of Patroni's image, so this test gives a collation an old version.
-func TestClusterChangesItsSortOrderOnlyWithConsent(t *testing.T) {
+func TestLabClusterChangesItsSortOrderOnlyWithConsent(t *testing.T) {
 	d := newDatabase(t)
 	sql := func(statement string) string {
 		return strings.TrimSpace(d.incus("exec", "--env", "PGPASSWORD=super-6f1d", "--project", d.project, d.leader(), "--",
@@ -121,7 +121,7 @@ rollout = { discard = ["/"], allow_downtime = true, min_healthy_time = "1s" }`))
 	run.destroy()
 }
 
-func TestSecondVolumeOfAClusterIsKept(t *testing.T) {
+func TestLabSecondVolumeOfAClusterIsKept(t *testing.T) {
 	s := newStage(t, "etcd/bookworm", "etcd/trixie")
 	run := s.cli()
 	with := func(image, volume string) string {
@@ -136,5 +136,33 @@ func TestSecondVolumeOfAClusterIsKept(t *testing.T) {
 	if volumes := s.incus("storage", "volume", "list", "default", "-f", "csv", "-c", "n"); strings.Count(volumes, "-dumps") != 3 {
 		t.Errorf("the volumes with the dumps are gone:\n%s", volumes)
 	}
+	run.destroy()
+}
+
+func TestOfficialDatabaseInAFolderIsNotLeftBehind(t *testing.T) {
+	s, folder := newStage(t), serverFolder(t)
+	run := s.cli()
+	run.file("shop/compose.yaml", fmt.Sprintf(`services:
+  web:
+    image: "example/service:${TAG}"
+    environment: {STANDIN_DATA: /config, STANDIN_FAILS: 1}
+    volumes: [%[1]s/config:/config, %[1]s/films:/films, /etc/localtime:/etc/localtime:ro, /etc/timezone:/etc/timezone:ro]
+`, folder))
+	config := func(tag int, more string) string {
+		return s.provider() + stack("shop", fmt.Sprintf("variables = { TAG = %d }", tag), more)
+	}
+	run.apply(config(1, ""))
+	s.prints("shop-web", "md5sum </etc/localtime", strings.TrimSpace(mustShell(t, "md5sum </etc/localtime")))
+	s.inside("shop-web", "head -c 4096 /dev/zero >/films/one.db; mkdir /config/data; echo mine >/config/rows")
+	run.apply(config(2, ""))
+
+	s.inside("shop-web", `(printf 'SQLite format 3'; head -c 4081 /dev/zero) >/config/data/library`)
+	out := run.fails(config(3, ""))
+	says(t, out, "has a database ("+folder+"/config/data/library)", "unrestored = [")
+	adopted := partOf(t, out, `(adopt_folders = \["[^"]+"\])`)
+	says(t, run.fails(config(3, adopted)), "Rolled back")
+	s.prints("shop-web", "cat /config/rows", "mine")
+	run.apply(config(1, adopted))
+	s.prints("shop-web", "cat /config/rows", "mine")
 	run.destroy()
 }

@@ -106,8 +106,14 @@ func newOrdersHome(s *stage) ordersHome {
 	h.run.file("shop/compose.yaml", ordersFile)
 	h.run.file("door/compose.yaml", proxiesFile)
 	h.run.apply(h.config(1, ""))
-	h.eventually("door-edge", "wget -q -O - http://127.0.0.1:9000/release || :", func(got string) bool { return got == "1" })
+	h.awaitTunnel()
 	return h
+}
+
+// awaitTunnel waits until release 1 answers through the tunnel.
+func (h ordersHome) awaitTunnel() {
+	h.t.Helper()
+	h.eventually("door-edge", "wget -q -O - http://127.0.0.1:9000/release || :", func(got string) bool { return got == "1" })
 }
 
 func (h ordersHome) config(tag int, more string) string {
@@ -120,12 +126,17 @@ func (h ordersHome) keepsAll(change func()) map[string]load.Result {
 	results := writeOrders(h.t, h.far.Dial, h.far.Server, change)
 	rows := h.incus("file", "pull", "shop-web/data/rows", "-")
 	for path, r := range results {
-		missing := slices.DeleteFunc(slices.Collect(maps.Keys(r.Bodies)), func(row string) bool { return strings.Contains(rows, row) })
-		if len(missing) > 0 || len(r.Bodies) == 0 {
-			h.t.Errorf("through %s, %d of %d acknowledged rows are missing; errors: %v", path, len(missing), len(r.Bodies), r.Errors)
-		}
+		hasAllRows(h.t, rows, path, r)
 	}
 	return results
+}
+
+func hasAllRows(t *testing.T, rows, path string, r load.Result) {
+	t.Helper()
+	missing := slices.DeleteFunc(slices.Collect(maps.Keys(r.Bodies)), func(row string) bool { return strings.Contains(rows, row) })
+	if len(missing) > 0 || len(r.Bodies) == 0 {
+		t.Errorf("through %s, %d of %d acknowledged rows are missing; errors: %v", path, len(missing), len(r.Bodies), r.Errors)
+	}
 }
 
 func TestOfficialNoAcknowledgedWriteIsLost(t *testing.T) {
@@ -152,7 +163,7 @@ func TestOfficialNoAcknowledgedWriteIsLost(t *testing.T) {
 	var out string
 	h.keepsAll(func() { out = h.run.fails(h.config(4, "")) })
 	says(t, out, "New version fails, and stays", "a rollback would remove what they have written")
-	t.Log(out[strings.LastIndex(out, "Error: "):])
+	t.Log(out[max(0, strings.Index(out, "Error: ")):])
 
 	h.run.apply(h.config(2, "restore_point = "+partOf(t, out, `restore_point = ("[^"]+")`)))
 	h.prints("shop-web", "wget -q -O - http://127.0.0.1:8080/release", "2")
@@ -168,14 +179,75 @@ func TestOfficialClientsStayHeldAfterAKill(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		h.incus("restart", "shop-web")
 		time.Sleep(5 * time.Second)
+		if err := h.Reboot(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Second)
 		h.expireLocks()
 		h.run.apply(h.config(1, ""))
 	})
 	h.onServer("network", "set", h.Network(), "ipv4.firewall=true")
 	h.onServer("network", "unset", h.Network(), "ipv4.firewall")
 	h.run.apply("")
-	h.prints("door-nginx", "wget -q -O - http://web:8080/release", "1")
+	h.awaitTunnel()
 	h.run.destroy()
+}
+
+func TestOfficialAppHoldsBackClientsOnIPv6(t *testing.T) {
+	l := lab.Attach(t)
+	l.ExtraNetwork(t, "lab-orders", "ipv4.address=198.18.86.1/24", "ipv6.address=fd42:86::1/64")
+	s := newStageOn(t, l)
+	run := s.cli()
+	config := func(tag int) string {
+		return s.provider() + fmt.Sprintf(`resource "homelabops_app" "shop" {
+  name     = "shop"
+  type     = "generic-stateful"
+  image    = "example/orders:%d"
+  replicas = 1
+  network  = "lab-orders"
+  volumes  = { data = { path = "/data" } }
+}
+`, tag)
+	}
+	run.apply(config(1))
+	address := strings.Fields(s.incus("list", "^shop$", "--format", "csv", "--columns", "6"))[0]
+
+	writers := load.StartWriters(t.Context(), new(net.Dialer).DialContext, "http://["+address+"]:8080/rows")
+	run.apply(config(2))
+	says(t, run.fails(config(3)), "Rolled back")
+	time.Sleep(3 * time.Second)
+	result := writers.Stop()
+
+	t.Logf("%d acknowledged, %d failed", len(result.Bodies), result.Failed)
+	hasAllRows(t, s.incus("file", "pull", "shop/data/rows", "-"), "IPv6", result)
+	run.destroy()
+}
+
+// The launchers of 025ea623 can't hold back clients, and an update doesn't replace the instance of an unchanged service.
+func TestOfficialUpgradeHoldsBackTheClientsOfAnUnchangedService(t *testing.T) {
+	s := newStage(t)
+	u := newUpgrade(s, "025ea623")
+	u.now.file("shop/compose.yaml", `services:
+  web: {image: "example/orders:${TAG}", restart: always, ports: ["39808:8080"], volumes: [web:/data]}
+  side: {image: "example/orders:1", restart: always, volumes: [side:/data]}
+  front: {image: "example/orders:1", restart: always, ports: ["39807:8080"]}
+volumes: {web: , side: }
+`)
+	config := func(tag int) string {
+		return s.provider() + strings.Replace(stack("shop", fmt.Sprintf("variables = { TAG = %d }", tag)), quickStack, "", 1)
+	}
+	u.earlier.apply(config(1))
+	u.plans()
+
+	writers := load.StartWriters(t.Context(), new(net.Dialer).DialContext, "http://"+s.addressOf("shop-side")+":8080/rows")
+	says(t, u.now.fails(config(3)), "Rolled back")
+	u.now.apply(config(2))
+	time.Sleep(3 * time.Second)
+	result := writers.Stop()
+
+	t.Logf("%d acknowledged, %d failed", len(result.Bodies), result.Failed)
+	hasAllRows(t, s.incus("file", "pull", "shop-side/data/rows", "-"), "the bridge", result)
+	u.now.destroy()
 }
 
 // This test only measures what the same clients see of a good update in Docker.

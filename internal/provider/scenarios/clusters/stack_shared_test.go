@@ -213,7 +213,8 @@ func TestNoChangeOfSharedStorageStartsOnEmptyData(t *testing.T) {
 		Says(t, s.Apply(With(s.Config, "shared_storage", Values{"nfs": "nas:/"})), "Change refused", "nas:/default/shop/uploads has no files")
 
 		s.Write("compose.yaml", strings.NewReplacer("uploads", "media", "  web:", "  app:", "replicas: 3", "replicas: 1").Replace(uploadFile))
-		Says(t, s.Apply(With(s.Config, "volumes", nil)), "Change refused", sharedShop+"/media has no files")
+		Says(t, s.Plan(With(s.Config, "volumes", nil)).Diagnostics, "Change refused", "would keep the volume media in shared storage", `"media" = { local =`)
+		Says(t, s.Apply(With(s.Config, "volumes", Values{"media": Values{"shared": "plain files"}})), "Change refused", sharedShop+"/media has no files")
 		s.Write("compose.yaml", uploadFile)
 	}
 	refusesAll()
@@ -290,7 +291,9 @@ func TestRenamedStackRefusesAFolderWithOtherFiles(t *testing.T) {
 	const folder = "/mnt/shared/default/store/uploads"
 	renamed := With(With(s.Config, "name", "store"), "renamed_from", "shop")
 	nas.put(folder, map[string]bool{"/foreign": true})
-	Says(t, s.Apply(renamed), "Change refused", folder+" has files, but has lost the mark")
+	refused := s.Apply(renamed)
+	Says(t, refused, "Change refused", "its data is in "+sharedShop+"/uploads, but the stack now uses "+folder)
+	Omits(t, refused, "accept_data", "has the data of")
 
 	nas.put(folder, nas.below(sharedShop+"/uploads"))
 	s.MustApply(renamed)

@@ -67,7 +67,7 @@ func TestEarlierSharedStorageStaysAndItsStaleFolderIsRefused(t *testing.T) {
 		w.HasReplacedOnlyAgentsAndLinks(before)
 
 		w.Appends("gallery-index", "/cache/rows", "second")
-		shared := With(gallery.Arguments(), "volumes", nil)
+		shared := With(gallery.Arguments(), "volumes", Values{"index": Values{"shared": "plain files"}})
 		shared["overrides"] = Values{"web": Values{"share_safe": "each upload has its own name"}}
 		Says(t, gallery.Plan(shared).Diagnostics, "Change refused", "would get the earlier data of /var/tmp/nas/default/gallery")
 

@@ -392,13 +392,18 @@ func (h *memoryHome) leadsTo(w life.Write) bool {
 	case life.ByDependent:
 		return h.admits(w.Via, w.Instance)
 	}
-	return true
+	return !h.holdOf(w.Instance).Blocks
 }
 
 // admits reports whether one instance runs, and the firewall of another one lets it in.
 func (h *memoryHome) admits(from, to string) bool {
 	client, _ := h.Incus.Instance(from)
-	return client.Running() && h.FirewallAdmits(from, to)
+	return client.Running() && h.FirewallAdmits(from, to) && (!h.holdOf(to).Blocks || slices.Contains(h.holdOf(to).Admits, app.BridgeRange) || h.holdOf(from).IsInsider)
+}
+
+func (h *memoryHome) holdOf(name string) launcher.Hold {
+	i, _ := h.Incus.Instance(name)
+	return launcher.ParseHold(i.Config[launcher.HoldKey])
 }
 
 func (h *memoryHome) Instances() []incus.Instance { return h.Incus.Instances() }

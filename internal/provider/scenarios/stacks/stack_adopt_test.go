@@ -160,7 +160,7 @@ func TestImportOfADatabaseNeedsItsAnonymousVolume(t *testing.T) {
 	from := Values{"import_from": "/srv/old"}
 
 	mount("db")
-	Warns(t, s.Plan(With(s.Config, "volumes", Values{"more": from})).Diagnostics, "Data is not imported", "the database of service db starts empty")
+	Says(t, s.Plan(With(s.Config, "volumes", Values{"more": from})).Diagnostics, "Change refused", "the database of service db would start empty")
 	outer := With(s.Config, "volumes", Values{"db": from})
 	Warns(t, s.Plan(outer).Diagnostics, "Data is not imported", "anonymous volume")
 	refused := s.Apply(outer)
@@ -240,13 +240,13 @@ func TestFolderThatTwoStacksMountStaysAFolder(t *testing.T) {
 	}
 }
 
-func TestDatabaseInAFolderIsAWarningInEachUpdate(t *testing.T) {
+func TestDatabaseInAFolderIsAWarningOnlyAtFirst(t *testing.T) {
 	t.Parallel()
+	const title = "Database outside restore points"
 	s := NewShop(t)
 	s.Write("compose.yaml", strings.Replace(ShopFile, "db:/data", "/srv/db:/data", 1))
-	for _, tag := range []string{"1.0.0", "1.1.0"} {
-		s.AppliesWith(s.Tag(tag), "Database outside restore points", `adopt_folders = ["/srv/db"]`)
-	}
+	s.AppliesWith(s.Tag("1.0.0"), title, `adopt_folders = ["/srv/db"]`)
+	s.AppliesWithout(With(s.Tag("1.1.0"), "rollout", Values{"unrestored": []any{"/srv/db"}}), title)
 }
 
 func TestImportFromDockerFindsTheVolumeOfTheProject(t *testing.T) {

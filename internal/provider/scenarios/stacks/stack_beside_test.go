@@ -50,7 +50,7 @@ func TestPostgreSQLIsFrozenAfterItsClientsHaveStopped(t *testing.T) {
 	}
 }
 
-func TestRollbackResetsACacheAndNamesOtherStacks(t *testing.T) {
+func TestRollbackResetsACacheAndBlamesNoOtherStack(t *testing.T) {
 	t.Parallel()
 	s := NewShop(t)
 	s.Incus.AddContainerImage(FollowedServer, "redis:8", app.ImageConfig{Command: []string{"redis-server"}})
@@ -70,8 +70,10 @@ networks: {data: {name: data}}`)
 		}
 		return nil
 	}
-	s.AppliesWith(s.Tag("1.1.0"), "Data has other clients", `stack "other"`)
-	Says(t, s.Apply(s.Tag("2.0.0-bad")), "Rolled back", BadVersion, "The data of shop-app, shop-db is as", "has reset shop-cache", `update: stack "other"`)
+	s.AppliesWithout(s.Tag("1.1.0"), `stack "other"`)
+	failed := s.Apply(s.Tag("2.0.0-bad"))
+	Says(t, failed, "Rolled back", BadVersion, "The data of shop-app, shop-db is as", "has reset shop-cache")
+	Omits(t, failed, `stack "other"`) // it was held back
 	s.Sees("shop-cache", "/jobs", "old 1.1.0")
 	if count := s.Incus.CountInstanceSnapshots(); count > 0 {
 		t.Errorf("%d snapshots of instances are left", count)
@@ -80,9 +82,7 @@ networks: {data: {name: data}}`)
 	s.Incus.FailNth(0, incustest.To("POST", "/1.0/instances/*/snapshots"), 500, `Project "default" doesn't allow for snapshot creation`)
 	Says(t, s.Apply(s.Tag("2.0.0-bad")), "Rolled back", BadVersion, "has only restarted shop-cache")
 
-	const database = `the data of db in stack "shop"`
-	Warns(t, other.Plan(With(other.Config, "variables", Values{"A": "b"})).Diagnostics, "Database outside restore points", database)
-	Says(t, other.Apply(other.Tag("2.0.0-bad")), "Rolled back", BadVersion, "has not restored "+database)
+	Omits(t, other.Apply(other.Tag("1.1.0")), `stack "shop"`) // it only shares the network
 }
 
 func TestServiceThatHasKeptRunningIsRestartedIfItFails(t *testing.T) {

@@ -57,7 +57,8 @@ func TestAServiceFollowsTheOneWhoseNetworkItShares(t *testing.T) {
   client: {image: "registry.example.net/web:1.0.0", restart: always, network_mode: "service:vpn"}`)
 	}
 	file("1")
-	Mentions(t, s.Plan(s.Config).Diagnostics, "VPN without a health check")
+	Says(t, s.Plan(s.Config).Diagnostics, "Change refused", "could start before its tunnel is up")
+	s.Config = Overriding(s.Config, "vpn", Values{"health": Values{"exec": Values{"command": []any{"healthy"}}}})
 	s.MustApply(s.Config)
 	file("2")
 	s.Plan(s.Config).Expect(t, "rollout_plan.services.client", "restart")

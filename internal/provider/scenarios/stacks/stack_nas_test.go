@@ -63,7 +63,7 @@ func TestShareAndVolumeDoNotSwapWithoutAWord(t *testing.T) {
 	n := RunningNotes(t)
 	n.WithShare(nfs)
 	c := n.Plan(n.Config)
-	Mentions(t, c.Diagnostics, "/data becomes the share nas:/media", "a rollback doesn't restore the share nas:/media", `"raw.idmap"`)
+	Mentions(t, c.Diagnostics, "/data becomes the share nas:/media", `"raw.idmap"`)
 	n.MustNot("apply", n.CarryOut(c))
 
 	n.Appends("shop-web", "/data/rows", "row")

@@ -16,12 +16,24 @@ import (
 	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
+func TestWayBackOutlastsTheUpdatesOfOtherServices(t *testing.T) {
+	t.Parallel()
+	n := RunningNotes(t)
+	n.MustApply(n.Set("TAG", "1.1.0"))
+	n.Pass(6 * 24 * time.Hour)
+	n.AppliesWithout(n.Set("TAG", "1.1.0", "DB", "1.1.0"), WillPrune)
+	n.HasPoints("shop-g1", "shop-g0")
+	n.Pass(24 * time.Hour)
+	n.AppliesWith(n.Set("TAG", "1.1.0", "DB", "1.1.0", "MODE", "b"), WillPrune, "deletes shop-g0 (")
+}
+
 func TestRestorePointStaysWhileItsVersionRunsAgain(t *testing.T) {
 	t.Parallel()
 	n := RunningNotes(t)
 	n.MustApply(n.Set("TAG", "1.1.0"))
 	n.AppliesWithout(n.Config, WillPrune)
 	n.HasPoints("shop-g1", "shop-g0")
+	n.Pass(7 * 24 * time.Hour)
 	n.AppliesWith(n.Set("DB", "1.1.0"), WillPrune, "deletes shop-g1 (")
 	n.MustApply(n.Set("DB", "1.1.0", "MODE", "b"))
 	n.HasPoints("shop-g3", "shop-g2", "shop-g0")
@@ -93,8 +105,8 @@ func TestManyNightlyAppliesKeepFewRestorePoints(t *testing.T) {
 		n.Apply(n.Set("TAG", tags[night%len(tags)], "DB", []string{"1.0.0", "1.1.0"}[night/4%2], "MODE", fmt.Sprint(night)))
 		most = max(most, len(n.Points()))
 	}
-	// keep_snapshots, one for the same images, one for each service that runs a version again, and four failures
-	if t.Logf("at most %d restore points; at the end: %s", most, n.Points()); most > 1+1+2+4 {
+	// keep_snapshots, one for the same images, for each service one from before its image and one whose version runs again, and four failures
+	if t.Logf("at most %d restore points; at the end: %s", most, n.Points()); most > 1+1+2+2+4 {
 		t.Error("that is too many")
 	}
 }
@@ -154,6 +166,7 @@ func TestRollbackOfAnAppKeepsWhatClientsHaveWritten(t *testing.T) {
 				}
 				return incus.ExecResult{}, nil
 			}
+			config["rollout"].(Values)["settle_time"] = "5s"
 			failed := r.Apply(With(config, "image", "web/1.1.0"))
 			Says(t, failed, "Rolled back", BadVersion)
 			w.Sees("web", "/data/rows", "")

@@ -72,7 +72,7 @@ func TestFolderThatTheStackUsesIsImportedAfterItsLastWrite(t *testing.T) {
 		"after a version that has served": func(d *Diary) {
 			Says(d.T, d.Apply(Importing(d.Set("TAG", "1.2.0-late"))), "Rolled back", BadVersion)
 			d.Appends("shop-web", "/data/sub/rows", "row")
-			Says(d.T, d.Plan(d.Config).Diagnostics, "Change refused", "would be empty")
+			Says(d.T, d.Plan(d.Config).Diagnostics, "Change refused", "may be outdated or incomplete")
 		},
 		"after a failed copy": func(d *Diary) {
 			d.Copy = func() int { return 1 }

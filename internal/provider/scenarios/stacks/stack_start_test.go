@@ -34,9 +34,9 @@ func TestUpdateGetsASecondStartOnlyIfItsPredecessorNeededOne(t *testing.T) {
 	exits.Store(3)
 	Says(t, s.Apply(s.Config), "Main process exited")
 	exits.Store(2)
-	Warns(t, s.Apply(s.Config), "Started again")
+	s.MustApply(s.Config)
 	exits.Store(1)
-	Warns(t, s.Apply(s.Tag("1.1.0")), "Started again")
+	s.MustApply(s.Tag("1.1.0"))
 	s.MustApply(s.Config)
 	exits.Store(1)
 	Says(t, s.Apply(With(s.Config, "variables", Values{"PASSWORD": "other"})), "Rolled back", "the main process of shop-web exited")
@@ -114,7 +114,7 @@ func TestGuessedPortIsRequiredOnceItHasAnswered(t *testing.T) {
 		return conn, other.Close()
 	}
 	Warns(t, s.Apply(s.Tag("1.0.0")), "Port is unused", "port 443")
-	Warns(t, s.Apply(s.Tag("1.1.0")), "Port is unused", "port 443")
+	s.AppliesWithout(s.Tag("1.1.0"), "Port is unused")
 	listening.Store("1.1.0")
 	Says(t, s.Apply(s.Tag("1.0.0")), "Rolled back", "443")
 }

@@ -28,14 +28,14 @@ func TestClientsWaitAndOnlyWithoutAWatchThePortsStay(t *testing.T) {
 	for _, c := range []struct {
 		rollout           Values
 		ports, says, wait string
-		startsWithPorts   bool
+		startsOpen        bool
 	}{
 		{rollout: Values{}, says: app.ClientsWait, wait: ",30000,"},
 		{rollout: Values{"client_wait": "1s"}, says: "Clients get errors after 1s", wait: ",1000,"},
-		{rollout: Values{"min_healthy_time": "0s"}, says: "as soon as it listens", wait: ",30000,", startsWithPorts: true},
+		{rollout: Values{"min_healthy_time": "0s"}, says: "as soon as it listens", wait: ",30000,", startsOpen: true},
 		{rollout: Values{"min_healthy_time": "0s", "keep_failed_data": false}, says: app.ClientsWait, wait: ",30000,"},
 		{rollout: Values{}, ports: `"8000:80", "5353:53/udp"`, says: "can't wait at 5353:53/udp", wait: ",30000,"},
-		{rollout: Values{"min_healthy_time": "0s"}, ports: `"8000:81"`, says: app.ClientsWait, wait: ",30000,"},
+		{rollout: Values{"min_healthy_time": "0s"}, ports: `"8000:81"`, says: app.ClientsWait, wait: ",30000,", startsOpen: true},
 		{rollout: Values{"min_healthy_time": "0s", "client_wait": "0s"}, says: "Clients of shop-web get errors, because rollout.client_wait is 0s"},
 	} {
 		s := RunningShop(t)
@@ -64,8 +64,8 @@ func TestClientsWaitAndOnlyWithoutAWatchThePortsStay(t *testing.T) {
 		if address := inventory.FixedAddress(before.Devices); !address.IsValid() || inventory.FixedAddress(started.Devices) != address {
 			t.Errorf("%v: the new instance has not got the address %s", c.rollout, address)
 		}
-		if hasPorts(started) != c.startsWithPorts {
-			t.Errorf("%v: the new instance has started with ports: %t", c.rollout, !c.startsWithPorts)
+		if isOpen := !launcher.ParseHold(started.Config[launcher.HoldKey]).Blocks; !hasPorts(started) || isOpen != c.startsOpen {
+			t.Errorf("%v: the new instance has started with ports: %t, and open: %t", c.rollout, hasPorts(started), isOpen)
 		}
 	}
 }

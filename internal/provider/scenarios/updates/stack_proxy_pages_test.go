@@ -89,7 +89,6 @@ func TestAProxyIsJudgedWithoutItsBackendsElsewhere(t *testing.T) {
 		var isCut atomic.Bool
 		s := shopWithPages(t, shopOnSites, When(502, func(v Visit) bool { return v.Service == "proxy" && (isCut.Load() || v.Instance != "edge-proxy") }))
 		edge, config := edgeOf(s, "traefik", "")
-		Mentions(t, s.Plan(s.Tag("1.1.0")).Diagnostics, `stack "edge" can reach a new version as soon as it listens`)
 		edge.MustApply(With(With(config, "variables", Values{"TAG": "1.1.0"}), "rollout", Values{"rehearse": true}))
 
 		time.Sleep(time.Until(s.Clock.Now()))

@@ -45,7 +45,7 @@ func (l *life) destination(name string) Destination {
 }
 
 func (l *life) resource(w *workload) Resource {
-	rollout := arguments{"min_healthy_time": "1s", "settle_time": "1s", "healthy_deadline": l.Deadline, "rehearse": w.rehearses}
+	rollout := arguments{"min_healthy_time": "1s", "healthy_deadline": l.Deadline, "rehearse": w.rehearses}
 	r := Resource{Type: w.kind, Name: w.key(), Arguments: arguments{"name": w.name, "renamed_from": "", "rollout": rollout}}
 	if w.restorePoint != "" {
 		r.Arguments["restore_point"] = w.restorePoint

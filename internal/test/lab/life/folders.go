@@ -3,7 +3,6 @@ package life
 import (
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
@@ -69,20 +68,5 @@ func (l *life) checkAdoptedFolderUnchanged(c Command, before, after observation)
 	wanted := slices.ContainsFunc(l.home.workloads, func(w *workload) bool { return w.hasMountOf(albumFolder) && !w.adopts })
 	if !mounted && !wanted && before.albumContent != after.albumContent {
 		l.t.Errorf("the apply of %q has changed the adopted folder from %q to %q", c.Target, before.albumContent, after.albumContent)
-	}
-}
-
-// checkSharesAnnounced checks that a plan that takes a restore point warns that the restore point does not include the share.
-func (l *life) checkSharesAnnounced(run Run) {
-	for _, w := range l.home.workloads {
-		isNamed := slices.ContainsFunc(run.Planned, func(m Message) bool {
-			return m.Resource == w.key() && strings.Contains(m.Text, "the share //nas/media")
-		})
-		takesPoint := slices.ContainsFunc(run.Planned, func(m Message) bool {
-			return m.Resource == w.key() && strings.Contains(m.Text, "for a restore point")
-		})
-		if takesPoint && !isNamed && !run.planFailed() && w.stoppedService == "" && w.hasMountOf(share) {
-			l.t.Errorf("the plan of %s doesn't say that no rollback restores its share", w.name)
-		}
 	}
 }

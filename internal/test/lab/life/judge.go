@@ -36,11 +36,10 @@ func (l *life) checkInvariants(c Command, run Run, before observation) {
 	l.checkRestorePoints(run, before, after)
 	l.checkPlanMatchesApply(c, run, before, after)
 	l.checkAdoptedFolderUnchanged(c, before, after)
-	l.checkSharesAnnounced(run)
 	l.checkDatabaseNotRestarted(c, run, before, after)
 	l.checkNoWriteLost(after)
 	if !run.Killed && !run.planFailed() {
-		l.checkRemovedWritesAnnounced(c, run, after)
+		l.checkWritesStayLive(c, run, after)
 	}
 
 	l.recordOutcome(c, run, after)
@@ -99,8 +98,8 @@ func (l *life) checkNoWriteLost(now observation) {
 	}
 }
 
-// checkRemovedWritesAnnounced checks that if a write is no longer live, a plan or an error has told the user so.
-func (l *life) checkRemovedWritesAnnounced(c Command, run Run, now observation) {
+// checkWritesStayLive checks that a write is live unless the user's own edit has removed it, and a plan has said so. No rollback may remove one.
+func (l *life) checkWritesStayLive(c Command, run Run, now observation) {
 	succeeded := c.succeeded(run)
 	var silent []string
 	for text, owner := range now.acknowledged {
@@ -115,14 +114,14 @@ func (l *life) checkRemovedWritesAnnounced(c Command, run Run, now observation) 
 		case w == nil: // the plan showed that the resource is destroyed
 			l.announcedRemovals[text] = true
 		case unfinished, len(now.instancesOf(w.name)) == 0 && w.name == owner: // checked after a later apply
-		case l.wasAnnounced(key, text, now):
+		case l.wasGivenUp(key, text, now):
 			l.announcedRemovals[text] = true
 		default:
 			silent = append(silent, text)
 		}
 	}
 	if len(silent) > 0 {
-		l.t.Errorf("%d writes have left their application without a word, such as %s, which is in %s",
+		l.t.Errorf("%d writes have left their application although the user has not given them up, such as %s, which is in %s",
 			len(silent), firstFew(silent), now.locationsOf(firstFew(silent)[0]))
 	}
 }
@@ -130,16 +129,11 @@ func (l *life) checkRemovedWritesAnnounced(c Command, run Run, now observation) 
 // wholeDataChangeTitle matches the titles of warnings that announce a change to all data of a workload.
 var wholeDataChangeTitle = regexp.MustCompile(`^(Data will be restored|The renamed \w+ starts without data)`)
 
-// wasAnnounced reports whether a diagnostic of the resource since its last successful apply has announced a change to all data, or has named a volume or
-// restore point that contains the write. The plan after an interrupted apply announces a restore point without naming it, because the name is not known
-// yet. That counts too.
-func (l *life) wasAnnounced(key, text string, now observation) bool {
-	places := now.locationsOf(text)
-	inPoint := slices.ContainsFunc(places, func(name string) bool { return now.points[name] != nil })
+// wasGivenUp reports whether a warning of the resource since its last successful apply has announced a change to all data, or has named a volume that
+// contains the write and is no longer mounted. A restore point doesn't count, because that is where a rollback would keep the writes that it removes.
+func (l *life) wasGivenUp(key, text string, now observation) bool {
+	places := slices.DeleteFunc(now.locationsOf(text), func(name string) bool { return now.points[name] != nil && now.volumes[name] == nil })
 	for _, m := range l.messagesSeen[key] {
-		if inPoint && strings.Contains(m.Text, "What was written since then is kept as a restore point") {
-			return true
-		}
 		words := strings.FieldsFunc(m.Text, func(r rune) bool { return strings.ContainsRune(" \n\"`,:;()/", r) })
 		isLocation := func(word string) bool { return slices.Contains(places, strings.TrimSuffix(word, ".")) }
 		if wholeDataChangeTitle.MatchString(m.Title) || slices.ContainsFunc(words, isLocation) {

@@ -9,7 +9,7 @@
 //	POST /rows     adds the body as a row
 //
 // If BROKEN is set, it overwrites its data, as a failed migration does. With FAULT=page, only its start page fails, and with FAULT=crash,
-// it exits after twenty rows.
+// it exits once, after twenty rows.
 //
 // It imports only the standard library, because
 // it is compiled outside of the module.
@@ -99,7 +99,7 @@ func handleRows(mux *http.ServeMux, rows *os.File) {
 	var count atomic.Int64
 	mux.HandleFunc("GET /rows", func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, rows.Name()) })
 	mux.HandleFunc("POST /rows", func(w http.ResponseWriter, r *http.Request) {
-		if count.Add(1) > 20 && os.Getenv("FAULT") == "crash" {
+		if count.Add(1) > 20 && os.Getenv("FAULT") == "crash" && os.Mkdir("/crashed", 0o700) == nil { // only once
 			log.Fatal("Error: too many rows")
 		}
 		row, err := io.ReadAll(r.Body)

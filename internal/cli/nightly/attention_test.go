@@ -1,0 +1,28 @@
+package nightly
+
+import (
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/cli/terraform"
+)
+
+func TestWhichWarningsOfAnApplyAreReported(t *testing.T) {
+	for _, c := range []struct {
+		summary, detail string
+		want            bool
+	}{
+		{`Volume starts empty (apply of stack "shop")`, "", true},
+		{`Data not restored (apply of App "web")`, "", true},
+		{`A title of the future (apply of stack "shop")`, "", true},
+		{`Rehearsal passed (apply of stack "shop")`, "", false},
+		{`Instance "nas" will be down for about 3s`, "It stops.\n\nRoot disk will be replaced: it is.", true},
+		{`App "web" will be down for about 3s`, "It stops.", false},
+		{`Volume is gone (stack "shop")`, "", true},
+		{`Update held back (stack "shop")`, "", false},
+	} {
+		d := terraform.Diagnostic{Severity: "warning", Summary: c.summary, Detail: c.detail, Address: "homelabops_stack.shop"}
+		if got := needsAttention(d); got != c.want {
+			t.Errorf("%s: reported: %t", c.summary, got)
+		}
+	}
+}
