@@ -108,6 +108,6 @@ func TestAnImportTurnsNoComputedValueIntoAnArgument(t *testing.T) {
 		r.Plan(older).Expect(t, "rollout_plan.change", "downgrade")
 		r.MustBeSettled(c.config)
 		r.Expect("version", "1.1.0")
-		Warns(t, r.Plan(With(older, "version", "1.1.0")).Diagnostics, "Version differs from the image", "Remove version")
+		Says(t, r.Plan(With(older, "version", "1.1.0")).Diagnostics, "Change refused", "version is still", "Remove version")
 	}
 }

@@ -57,6 +57,17 @@ func TestUpdateDeletesNoDataInAVolumeOfTheImage(t *testing.T) {
 	}
 }
 
+func TestDataInAVolumeFolderThatTheNewImageDropsIsKept(t *testing.T) {
+	t.Parallel()
+	w := newContainerWorld(t, incustest.WithExtensions("instance_oci", "instance_oci_entrypoint", "custom_volume_sftp"))
+	w.Incus.AddContainerImage(WorkRegistry, "db:17", app.ImageConfig{Volumes: []string{"/old"}})
+	w.Incus.AddContainerImage(WorkRegistry, "db:17.1", app.ImageConfig{Volumes: []string{"/new"}})
+	r := w.App()
+	r.MustApply(containerApp(Values{"image": "work:db:17", "replicas": 1}))
+	w.Appends(w.Incus.Names()[0], "/old/rows", "one")
+	Says(t, r.Plan(containerApp(Values{"image": "work:db:17.1", "replicas": 1})).Diagnostics, "Change refused", "has data in /old")
+}
+
 func TestImportedInstanceKeepsItsRootDiskAfterAnUpdateInPlace(t *testing.T) {
 	t.Parallel()
 	w := NewWorld(t)

@@ -71,6 +71,12 @@ func (d *driver) completeFinal(ctx context.Context, failed *run, cause error) er
 		return d.group.back(ctx, d.strategy.Back, failed, cause) // it only reports the lost lock
 	}
 
+	for _, r := range d.group.runs {
+		if d.group.isJoint() && r.closed { // a cancellation may have come first
+			_ = openPorts(r, ctx) // the next plan shows a port that stays closed
+		}
+	}
+
 	f := d.group.keepFinal(ctx, failed, cause)
 	hasOldReplicas := slices.ContainsFunc(failed.replicas, (*replica).unfinished)
 	err := uninterrupted(ctx, func(ctx context.Context) error {

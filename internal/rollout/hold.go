@@ -71,6 +71,7 @@ func (r *run) holdOf(rep *replica) launcher.Hold {
 
 	hold := decideHold(r.holdFactsOf(rep))
 	hold.IsInsider = hold.IsInsider && slices.ContainsFunc(r.group.runs, func(other *run) bool { return !other.want.LetsClientsInEarly() })
+	hold.AdmitsEarly = hold.Blocks && slices.ContainsFunc(r.group.runs, func(other *run) bool { return other.want.LetsClientsInEarly() })
 	hold.Wait = r.want.Rollout.ClientWait
 	return hold
 }

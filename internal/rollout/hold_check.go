@@ -57,6 +57,8 @@ func (r *run) directClients(old *inventory.Instance) []string {
 	clients := slices.Concat(r.want.Neighbours.Clients, r.want.Neighbours.Tunnels)
 	if _, hasFixedAddress := app.WithoutAddresses(r.want.App.Devices); hasFixedAddress && !r.want.App.IsService() {
 		clients = append(clients, "clients at the fixed address of "+old.Name)
+	} else if r.isOnLocalNetwork() {
+		clients = append(clients, "clients on the network of "+old.Name)
 	}
 	if r.want.Endpoint != nil {
 		clients = append(clients, "clients of the endpoint")
@@ -72,4 +74,19 @@ func (r *run) directClients(old *inventory.Instance) []string {
 		}
 	}
 	return clients
+}
+
+// isOnLocalNetwork reports whether other machines reach the App's instances directly, because they aren't behind a network of Incus.
+func (r *run) isOnLocalNetwork() bool {
+	devices := slices.Collect(maps.Values(r.want.App.Devices))
+	for _, profile := range r.site.Profiles {
+		if r.want.App.Network == "" {
+			devices = slices.AppendSeq(devices, maps.Values(profile.Devices))
+		}
+	}
+	if slices.ContainsFunc(devices, func(d map[string]string) bool { return d["type"] == "nic" && d["parent"] != "" }) {
+		return true
+	}
+	details := r.site.NetworkDetails
+	return details != nil && (!details.Managed || slices.Contains([]string{"macvlan", "physical", "sriov"}, details.Type))
 }

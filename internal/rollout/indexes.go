@@ -65,6 +65,8 @@ func (r *run) repairIndexes(ctx context.Context, rep *replica) error {
 		r.log(ctx, fmt.Sprintf("%s has rebuilt %d indexes for the sort order of its image", name, count), app.StepLogFields())
 	case err == nil, ctx.Err() != nil:
 		return retry.ExplainCancel(context.Cause(ctx))
+	case count == 0 && !changesDistribution: // as with a login that may not read a database
+		r.log(ctx, "could not check the indexes of "+name, map[string]any{"error": err.Error()})
 	case isRescue: // the user needs the data back, even if it has duplicates
 		r.warn("Indexes may be wrong", "%s could not rebuild its indexes: %s. Fix the cause, and run REINDEX DATABASE.", name, err)
 	default:

@@ -78,7 +78,7 @@ func (r *run) promote(ctx context.Context, rep *replica) error {
 	return nil
 }
 
-// mayReturn reports whether a failure after the promotion still returns to an earlier version.
+// mayReturn reports whether the replica has an earlier version, and so is watched after its promotion.
 func (rep *replica) mayReturn() bool { return rep.Action == plan.Replace || rep.Steps.Has(plan.Settle) }
 
 // resumeRestarts lets Incus restart a new instance, because its replica can't be rolled back any more.
@@ -153,7 +153,7 @@ func (r *run) switchTraffic(ctx context.Context, rep *replica) error {
 	return nil
 }
 
-// settle monitors the new instance for the settle time after its promotion. If the instance fails, the replica is rolled back.
+// settle monitors the new instance for the settle time after its promotion. If the instance fails, the replica is rolled back, unless it is final.
 func (r *run) settle(ctx context.Context, rep *replica) error {
 	watch := r.want.Rollout.SettleTime
 	if r.servesEarly() {

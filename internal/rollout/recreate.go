@@ -151,18 +151,11 @@ func startAll(r *run, ctx context.Context) error {
 	return r.startNew(ctx)
 }
 
-// startKept starts a kept instance that the rollout has stopped, and waits until it is healthy, unless it can't be before clients are let in.
+// startKept starts a kept instance that the rollout has stopped, and waits until it is healthy.
 func (r *run) startKept(ctx context.Context, rep *replica) error {
 	if err := r.forwardPortsEarly(ctx, rep, rep.Current.Name); err != nil {
 		return err
 	}
-	if r.isHeldOut(rep) && rep.Action == plan.Leave {
-		running := *rep.Current
-		running.State = rep.planned.Current.State
-		rep.resume(&running)
-		return r.instances.Start(ctx, running.Name)
-	}
-
 	now, err := r.startCurrent(ctx, rep.next.App, rep)
 	if err == nil {
 		rep.resume(now)
@@ -252,7 +245,7 @@ func (r *run) checkAllKept(ctx context.Context) error {
 // checkKept checks an instance that has kept running during the update or was started without a check, and restarts it if the check fails. Its
 // program may not reconnect to a service that was stopped.
 func (r *run) checkKept(ctx context.Context, rep *replica) error {
-	stays := rep.Action == plan.Leave || rep.Action == plan.Update
+	stays := rep.Action == plan.Leave || rep.Action == plan.Update || (rep.Action == plan.Start && r.isHeldOut(rep))
 	tookRestorePoint := r.group.mayHaveJournal
 	programHasFinished := r.want.Ended
 	isUnchecked := r.want.KeepsRunning || r.isHeldOut(rep)

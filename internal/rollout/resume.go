@@ -39,8 +39,14 @@ func (r *run) startOldVersion(ctx context.Context, old *inventory.Instance) (*in
 }
 
 // startCurrent starts a replica's existing instance, and waits until it passes the health gate of configuration a. One passing check is enough if the
-// rollout itself has stopped the instance temporarily.
+// rollout itself has stopped the instance temporarily. An instance that is held out can't be healthy yet, and is checked later by checkHeldOut.
 func (r *run) startCurrent(ctx context.Context, a renderer.App, rep *replica) (*inventory.Instance, error) {
+	if r.isHeldOut(rep) && !r.group.commitSent {
+		running := *rep.Current
+		running.State = inventory.Running
+		return &running, r.startOrUnfreeze(ctx, rep.Current)
+	}
+
 	minHealthy := r.want.Rollout.MinHealthyTime
 	if stoppedByRollout := rep.paused; stoppedByRollout {
 		minHealthy = 0
@@ -123,17 +129,9 @@ func (r *run) listensOnPublishedPort(ctx context.Context, i *inventory.Instance)
 func (r *run) startExisting(ctx context.Context, target *health.Monitored, i *inventory.Instance,
 	minHealthy, timeout time.Duration,
 ) (*inventory.Instance, time.Time, error) {
-	r.log(ctx, "start "+i.Name+" again", nil)
 	r.router.Hide(i) // keep dependent Apps from using the instance until it is healthy
-	if i.Frozen() {
-		if err := r.instances.Unfreeze(ctx, i.Name); err != nil {
-			return nil, time.Time{}, fmt.Errorf("could not unfreeze %s: %w", i.Name, err)
-		}
-	} else {
-		r.router.TryRefreshUpstreams(ctx, i) // write the current addresses of its upstreams, the Apps that it depends on, to its files
-		if err := r.instances.Start(ctx, i.Name); err != nil {
-			return nil, time.Time{}, fmt.Errorf("could not start %s: %w", i.Name, err)
-		}
+	if err := r.startOrUnfreeze(ctx, i); err != nil {
+		return nil, time.Time{}, err
 	}
 
 	target.Name = i.Name
@@ -156,4 +154,20 @@ func (r *run) startExisting(ctx context.Context, target *health.Monitored, i *in
 	r.router.TryRefreshUpstreams(ctx, target.Seen) // the replicas of its upstreams may have changed during the start
 	target.Seen.Mounts = i.Mounts                  // keep these, because only a read of the whole App shows which volumes are local to a node
 	return target.Seen, passed.Since, nil
+}
+
+func (r *run) startOrUnfreeze(ctx context.Context, i *inventory.Instance) error {
+	r.log(ctx, "start "+i.Name+" again", nil)
+	if i.Frozen() {
+		if err := r.instances.Unfreeze(ctx, i.Name); err != nil {
+			return fmt.Errorf("could not unfreeze %s: %w", i.Name, err)
+		}
+		return nil
+	}
+
+	r.router.TryRefreshUpstreams(ctx, i) // write the current addresses of its upstreams, the Apps that it depends on, to its files
+	if err := r.instances.Start(ctx, i.Name); err != nil {
+		return fmt.Errorf("could not start %s: %w", i.Name, err)
+	}
+	return nil
 }

@@ -11,11 +11,13 @@ import (
 func (c Change) roleOf(s ServiceChange) plan.Role {
 	network := s.Want.App.Container.Options.Network
 	switch {
-	case s.Removed(), network.NeedsSetup(): // with a shared network namespace, the services have one filter
+	case s.Removed(), network.Lends != "", network.JoinedInstance != "": // with a shared network namespace, the services have one filter
 		return plan.Server
 	case compose.IsTunnelImage(s.Want.App.Image):
 		return plan.Tunnel
-	case len(s.Want.App.Ports) > 0, s.compose.Database, s.MayEnd():
+	case len(s.Want.App.Ports) > 0, network.NeedsSetup(), s.compose.Database:
+		return plan.Server
+	case s.MayEnd() && (s.Want.Ended || !s.Want.App.Container.Options.RestartOnFailure): // it would not try again after being held back
 		return plan.Server
 	}
 

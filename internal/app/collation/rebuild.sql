@@ -42,8 +42,11 @@ where relkind = 'i' and relpersistence <> 't' and indisvalid and exists (select 
 \if :rebuild
 \gexec
 -- Record the new versions last, so that an interrupted rebuild is repeated. REFRESH VERSION would refuse a change from or to null.
+select cardinality(:'outdated'::oid[]) > 0 as has_outdated \gset
+\if :has_outdated
 update pg_collation set collversion = pg_collation_actual_version(oid) where oid = any (:'outdated'::oid[]) and collprovider <> 'd';
 \if :has_default_version
 update pg_database set datcollversion = pg_database_collation_actual_version(oid) where datname = current_database() and 100 = any (:'outdated'::oid[]);
+\endif
 \endif
 \endif

@@ -18,17 +18,22 @@ const (
 
 // The instances of an update have to reach each other, but can't be recognized by their addresses, which NAT replaces between bridges and at published
 // ports. So they send with a time to live that no operating system uses: the defaults are 64, 128 and 255, and each router subtracts only 1.
+//
+// An instance that lets its own clients in could pass their requests on. It sends with EarlyTTL, which only the updates with such an instance admit.
 const (
-	InsiderTTL       = 160
 	LowestInsiderTTL = 129
+	InsiderTTL       = 160
+	EarlyTTL         = 192
 )
 
 // Hold describes the part of an instance in an update that holds back clients. Its JSON names are part of app.Format.
 type Hold struct {
 	// Blocks keeps everybody but insiders from connecting, and from using the connections that they have.
 	Blocks bool `json:"blocks,omitempty"`
-	// IsInsider lets the instance reach the instances that block, including those of other updates.
-	IsInsider bool `json:"insider,omitempty"`
+	// IsInsider lets the instance reach the instances that block, including those of other updates. If it doesn't block itself, it reaches only
+	// the instances with AdmitsEarly.
+	IsInsider   bool `json:"insider,omitempty"`
+	AdmitsEarly bool `json:"admits_early,omitempty"`
 	// Admits lists the senders that aren't blocked although they are no insiders.
 	Admits []netip.Prefix `json:"admits,omitempty"`
 	// Wait is how long blocked clients are left waiting. After that, they are refused.
@@ -42,6 +47,25 @@ func (h Hold) Text() string {
 	}
 	text, _ := json.Marshal(h) // can't fail for these types
 	return string(text)
+}
+
+// TTL returns the time to live with which the instance sends, or 0 for its usual one.
+func (h Hold) TTL() byte {
+	switch {
+	case !h.IsInsider:
+		return 0
+	case h.Blocks:
+		return InsiderTTL
+	}
+	return EarlyTTL
+}
+
+// HighestTTL returns the end of the range of admitted packets, which begins at LowestInsiderTTL.
+func (h Hold) HighestTTL() byte {
+	if h.AdmitsEarly {
+		return EarlyTTL
+	}
+	return InsiderTTL
 }
 
 // ParseHold is the inverse of Hold.Text. It returns the zero value if text is empty or malformed.

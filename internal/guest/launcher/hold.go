@@ -64,15 +64,15 @@ func (f *holdFilter) update(text string, again func()) error {
 
 // install changes the filter in an order in which the instance is never an insider while its own clients get in.
 func (f *holdFilter) install(hold launcher.Hold, isWaiting bool) error {
-	if !hold.IsInsider {
-		if err := f.setInsider(false); err != nil {
+	if !hold.Blocks || !hold.IsInsider {
+		if err := f.setTTL(hold.TTL()); err != nil {
 			return err
 		}
 	}
 	if err := errors.Join(heldInput.setRules(inputRules(hold, isWaiting)...), heldOutput.setRules(outputRules(hold)...)); err != nil {
 		return err
 	}
-	return f.setInsider(hold.IsInsider)
+	return f.setTTL(hold.TTL())
 }
 
 // sync reads the instance's tag, and updates the filter. An instance without Incus's guest API has no tag.
@@ -87,7 +87,13 @@ func (f *holdFilter) sync(again func()) error {
 }
 
 // awaitHold waits until the watcher has installed the filter, if the instance needs one. The program must not start without it.
-func awaitHold() error {
+func awaitHold(hasWatcher bool) error {
+	if !hasWatcher {
+		if text, _ := readTag(launcher.HoldKey); launcher.ParseHold(text).Blocks {
+			return errors.New("an update holds back clients, but the process that does so could not start")
+		}
+		return nil
+	}
 	for end := time.Now().Add(time.Minute); !exists(launcher.HoldFile); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
 			return errors.New("could not read from Incus whether an update holds back clients, or could not do that with nftables")
@@ -102,7 +108,7 @@ func inputRules(hold launcher.Hold, isWaiting bool) [][]byte {
 	}
 
 	admit := slices.Concat(loadConnMark, maskAndXor(^admittedMark, admittedMark), setConnMark, accept)
-	isInsider := slices.Concat(compare(unix.NFT_CMP_GTE, []byte{launcher.LowestInsiderTTL}), compare(unix.NFT_CMP_LTE, []byte{launcher.InsiderTTL}))
+	isInsider := slices.Concat(compare(unix.NFT_CMP_GTE, []byte{launcher.LowestInsiderTTL}), compare(unix.NFT_CMP_LTE, []byte{hold.HighestTTL()}))
 	rules := [][]byte{
 		slices.Concat(loadInputDevice, equals(nativeUint32(loopbackIndex)), admit),
 		slices.Concat(isReply, accept),
@@ -137,20 +143,22 @@ func outputRules(hold launcher.Hold) [][]byte {
 	return [][]byte{slices.Concat(isReply, isBlocked, loadOutputDevice, differs(nativeUint32(loopbackIndex)), hasTCPFlags(flagSYN|flagRST, 0), drop)}
 }
 
-// setInsider changes the time to live of all packets from now on, also of those on existing connections. A rule can't do that in an unprivileged
-// container.
-func (f *holdFilter) setInsider(isInsider bool) (err error) {
+// setTTL changes the time to live of all packets from now on, also of those on existing connections. A rule can't do that in an unprivileged
+// container. The value 0 restores the usual one.
+func (f *holdFilter) setTTL(ttl byte) (err error) {
 	const setting = "/proc/sys/net/ipv4/ip_default_ttl"
 	switch {
-	case isInsider && f.usualTTL == nil:
+	case ttl == 0 && f.usualTTL == nil:
+		return nil
+	case ttl == 0:
+		err, f.usualTTL = os.WriteFile(setting, f.usualTTL, 0), nil
+		return err
+	case f.usualTTL == nil:
 		if f.usualTTL, err = os.ReadFile(setting); err != nil {
 			return err
 		}
-		return os.WriteFile(setting, []byte(strconv.Itoa(launcher.InsiderTTL)), 0)
-	case !isInsider && f.usualTTL != nil:
-		err, f.usualTTL = os.WriteFile(setting, f.usualTTL, 0), nil
 	}
-	return err
+	return os.WriteFile(setting, []byte(strconv.Itoa(int(ttl))), 0)
 }
 
 // comesFrom matches the packets from an IPv4 network.

@@ -160,8 +160,8 @@ func start(s launcher.Settings) error {
 		}
 	}
 
-	if hasWatcher && s.HeedsHold {
-		if err := awaitHold(); err != nil {
+	if s.HasWatcher && s.HeedsHold {
+		if err := awaitHold(hasWatcher); err != nil {
 			return err
 		}
 	}

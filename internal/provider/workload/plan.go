@@ -158,7 +158,7 @@ func (p *Planning) review(ctx context.Context, looks bool) (diags diag.Diagnosti
 	if p.Plan != nil && !p.IsNew() {
 		diags.Append(p.warnOfHeldUpdate()...)
 		p.Warnings.Add(p.tag.decision.AgeWarnings...)
-		p.warnOfStaleVersion()
+		diags.Append(p.refuseStaleVersion()...)
 		diags.Append(p.troubles(ctx)...)
 		diags.Append(p.audit(ctx)...)
 		p.Warnings = append(p.Warnings, outcome.Downtime(p.Noun, *p.Plan, p.estimate(ctx))...)

@@ -3,11 +3,11 @@ package workload
 import (
 	"cmp"
 
+	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -55,8 +55,8 @@ func versionOf(state *Common, d *Draft, observed inventory.App) types.String {
 	return outcome.Text(cmp.Or(d.Want.App.Version, onInstance))
 }
 
-// warnOfStaleVersion warns if the argument "version" matched the version in the image's tag, and the user has changed the tag but not the argument.
-func (p *Planning) warnOfStaleVersion() {
+// refuseStaleVersion returns an error if the argument "version" matched the version in the image's tag, and the user has changed only the tag.
+func (p *Planning) refuseStaleVersion() diag.Diagnostics {
 	inTag := func(image string) string {
 		parsed, _ := version.ParseImage(image) // an invalid name has no version
 		return parsed.VersionFor(p.Plan.Versions)
@@ -64,9 +64,9 @@ func (p *Planning) warnOfStaleVersion() {
 	previous, current := p.PriorDraft.Want.App, p.Draft.Want.App
 	from, to := inTag(previous.Image), inTag(current.Image)
 	if from == "" || to == "" || from == to || current.Version != from {
-		return
+		return nil
 	}
 
-	p.Warnings = append(p.Warnings, app.Warningf("Version differs from the image", "the image changes from %s to %s, "+
-		"but version is still %[1]q. The plan therefore sees no change of version, not even a downgrade. Remove version.", from, to))
+	return diag.Diagnostics{outcome.RefusalAt("version", "The image changes from %s to %s, but version is still %[1]q, which would hide a "+
+		"downgrade or a major change. Remove version, or change it too.", from, to)}
 }

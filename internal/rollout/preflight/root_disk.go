@@ -29,11 +29,14 @@ func (c PlannedChange) rootDiskProblems(ctx context.Context, t plan.Task, image 
 			"Undo the change, or give up the root disk with rollout = { discard = [\"/\"] }. "+
 			"A container's folders are kept if the same change adds them to volumes", old.Name)}
 	}
-	if image == nil {
-		return nil
-	}
 
-	for _, folder := range image.Volumes {
+	var declared []string
+	for _, config := range []*app.ImageConfig{image, app.UnpackImageConfig(old.Config[app.KeyImageConfig])} { // a release may drop a VOLUME
+		if config != nil {
+			declared = append(declared, config.Volumes...)
+		}
+	}
+	for _, folder := range slices.Compact(slices.Sorted(slices.Values(declared))) {
 		if !volume.IsOnRootDisk(old, folder) || c.mayDelete(folder) || c.movesToVolume(ctx, t, folder) {
 			continue
 		}

@@ -44,7 +44,10 @@ func UnrestoredProblems(ctx context.Context, c PlannedChange) (all []inventory.P
 		if c.acceptsUnrestored(m.name) {
 			continue
 		}
-		if file := c.findDatabase(ctx, old, m.at); file != "" {
+		switch file, err := c.findDatabase(ctx, old, m.at); {
+		case err != nil:
+			refuse(m.name, fmt.Sprintf("%s could not be searched (%s), and may have a database", m.name, err), "If it has none, there is no risk. ")
+		case file != "":
 			refuse(m.name, fmt.Sprintf("%s has a database (%s)", m.name, path.Join(m.name, strings.TrimPrefix(file, m.at))), m.fix)
 		}
 	}
@@ -100,17 +103,19 @@ func (c PlannedChange) outsideMounts() (all []outsideMount) {
 
 // findDatabase returns the path of a database's file or folder in a mount of the old instance, or "". Incus doesn't show the mounts of a stopped
 // instance, so then only its image can tell.
-func (c PlannedChange) findDatabase(ctx context.Context, old *inventory.Instance, mount string) string {
+func (c PlannedChange) findDatabase(ctx context.Context, old *inventory.Instance, mount string) (string, error) {
 	if folder := database.FolderOf(old); folder != "" && app.PathIsWithin(folder, mount) && !c.isCoveredBelow(folder, mount) {
-		return folder
+		return folder, nil
+	}
+	if !old.Running() {
+		return "", nil
 	}
 
 	ctx, stop := context.WithTimeout(ctx, searchTimeout)
 	defer stop()
-	found, _ := c.Incus.UseTarget(anyNode).SearchFolder(ctx, incus.FileTree{Instance: old.Name}, mount, func(e incus.Entry) bool {
+	return c.Incus.UseTarget(anyNode).SearchFolder(ctx, incus.FileTree{Instance: old.Name}, mount, func(e incus.Entry) bool {
 		return !c.isCoveredBelow(e.Path, mount) && database.IsFileOfOne(e)
 	})
-	return found
 }
 
 // isCoveredBelow reports whether a path in a mount belongs to a volume or to another disk that is mounted inside it.

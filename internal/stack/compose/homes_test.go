@@ -45,9 +45,10 @@ func TestAServiceWithoutANetworkSharesNone(t *testing.T) {
 	equal(t, "segments", got, []string{"1 true 1 0", "2 true 1 0", "0 false 1 0"})
 }
 
-func TestABuiltImageComesFromDockerHubOnlyWithAWarning(t *testing.T) {
+func TestABuiltImageComesFromDockerHubOnlyIfTheUserNamesIt(t *testing.T) {
 	in := input(t, web("build: ."))
-	equal(t, "warned", strings.Contains(notes(load(t, in)), "gets docker.io/library/nginx:latest from Docker Hub"), true)
+	_, err := Load(t.Context(), in)
+	equal(t, "refused", strings.Contains(fmt.Sprint(err), "would get docker.io/library/nginx:latest from Docker Hub"), true)
 	in.Overrides = map[string]Override{"web": {Image: "nginx"}}
 	equal(t, "confirmed", notes(load(t, in)), "[]")
 }

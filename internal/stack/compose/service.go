@@ -107,9 +107,8 @@ func (c *converter) readImage() {
 	c.App.Image = parsed.String()
 	c.App.Version = parsed.Version
 	if c.config.Build != nil && !strings.HasPrefix(name, host+"/") {
-		c.notes.Addf("Image is not built", "service %s has build, but gets %s from Docker Hub, where that name may be a stranger's. "+
-			"If it is the right one, write it as the image in its overrides.\n%s",
-			c.config.Name, c.App.Image, BuildAdvice(c.Input, c.config.Name, c.config.Image))
+		c.reject("build", "it has build, but would get %s from Docker Hub, where that name may be a stranger's. "+
+			"If it is the right one, write it as the image in its overrides.\n%s", c.App.Image, BuildAdvice(c.Input, c.config.Name, c.config.Image))
 	}
 
 	c.Database = databaseImage.MatchString(repository)

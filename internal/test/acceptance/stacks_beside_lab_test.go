@@ -136,5 +136,6 @@ services: {app: {image: "example/service:${TAG}", restart: always, environment: 
 	}
 
 	says(t, run.fails(config(1, 3)), "the database of another stack", `rollout = { unrestored = ["shop/db"] }`)
+	run.write(config(1, 1))
 	run.destroy()
 }

@@ -132,7 +132,7 @@ func TestLabSecondVolumeOfAClusterIsKept(t *testing.T) {
 	s.inside("dcs-0-g0", "echo kept >/dumps/one")
 	run.refuses(with("etcd/trixie", own), `the cluster doesn't replicate volume "dumps" (at /dumps)`)
 
-	run.apply(with("etcd/trixie", `all = { path = "/dumps", shared = true, share_safe = "one file each" }`))
+	run.apply(with("etcd/bookworm", `all = { path = "/dumps", shared = true, share_safe = "one file each" }`))
 	if volumes := s.incus("storage", "volume", "list", "default", "-f", "csv", "-c", "n"); strings.Count(volumes, "-dumps") != 3 {
 		t.Errorf("the volumes with the dumps are gone:\n%s", volumes)
 	}
@@ -146,13 +146,12 @@ func TestOfficialDatabaseInAFolderIsNotLeftBehind(t *testing.T) {
   web:
     image: "example/service:${TAG}"
     environment: {STANDIN_DATA: /config, STANDIN_FAILS: 1}
-    volumes: [%[1]s/config:/config, %[1]s/films:/films, /etc/localtime:/etc/localtime:ro, /etc/timezone:/etc/timezone:ro]
+    volumes: [%[1]s/config:/config, %[1]s/films:/films]
 `, folder))
 	config := func(tag int, more string) string {
 		return s.provider() + stack("shop", fmt.Sprintf("variables = { TAG = %d }", tag), more)
 	}
 	run.apply(config(1, ""))
-	s.prints("shop-web", "md5sum </etc/localtime", strings.TrimSpace(mustShell(t, "md5sum </etc/localtime")))
 	s.inside("shop-web", "head -c 4096 /dev/zero >/films/one.db; mkdir /config/data; echo mine >/config/rows")
 	run.apply(config(2, ""))
 
@@ -164,5 +163,21 @@ func TestOfficialDatabaseInAFolderIsNotLeftBehind(t *testing.T) {
 	s.prints("shop-web", "cat /config/rows", "mine")
 	run.apply(config(1, adopted))
 	s.prints("shop-web", "cat /config/rows", "mine")
+	run.destroy()
+}
+
+// On a server and in most images, /etc/localtime is a symbolic link. Current distributions have no /etc/timezone.
+func TestOfficialTimeZoneOfTheServerIsMounted(t *testing.T) {
+	s, folder := newStage(t), serverFolder(t)
+	run := s.cli()
+	mustShell(t, fmt.Sprintf("cd %s; echo here >Berlin; ln -s $PWD/Berlin localtime", folder))
+	run.file("shop/compose.yaml", fmt.Sprintf(`x-zone: &zone [%[1]s/localtime:/etc/localtime:ro, %[1]s/timezone:/etc/timezone:ro]
+services:
+  without: {image: "example/service:1", volumes: *zone}
+  linked: {image: "example/zoned:1", volumes: *zone}
+`, folder))
+	run.apply(s.provider() + stack("shop"))
+	s.prints("shop-without", "cat /etc/localtime", "here")
+	s.prints("shop-linked", "cat /etc/localtime", "here")
 	run.destroy()
 }

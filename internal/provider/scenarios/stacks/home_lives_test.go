@@ -398,7 +398,9 @@ func (h *memoryHome) leadsTo(w life.Write) bool {
 // admits reports whether one instance runs, and the firewall of another one lets it in.
 func (h *memoryHome) admits(from, to string) bool {
 	client, _ := h.Incus.Instance(from)
-	return client.Running() && h.FirewallAdmits(from, to) && (!h.holdOf(to).Blocks || slices.Contains(h.holdOf(to).Admits, app.BridgeRange) || h.holdOf(from).IsInsider)
+	hold, ttl := h.holdOf(to), h.holdOf(from).TTL()
+	passesHold := !hold.Blocks || slices.Contains(hold.Admits, app.BridgeRange) || (ttl != 0 && ttl <= hold.HighestTTL())
+	return client.Running() && h.FirewallAdmits(from, to) && passesHold
 }
 
 func (h *memoryHome) holdOf(name string) launcher.Hold {

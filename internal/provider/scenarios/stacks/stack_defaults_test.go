@@ -3,6 +3,7 @@ package stacks_test
 import (
 	"context"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -75,6 +76,59 @@ func TestHoldThatAKilledApplyHasLeftIsRemoved(t *testing.T) {
 		t.Errorf("shop-db still has the hold %s", tag)
 	}
 	n.MustBeSettled(n.Config)
+}
+
+func TestWorkerThatIsHeldBackDoesNotFailAGoodUpdate(t *testing.T) {
+	for name, isStopped := range map[string]bool{"running": false, "stopped": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := NewShop(t)
+			s.Compose(`services:
+  web: {SERVICE, restart: always, volumes: [files:/files]}
+  worker: {image: "registry.example.net/web:1.0.0", restart: always, depends_on: [web], healthcheck: {test: [CMD, reach-web]}}
+volumes: {files: }
+`)
+			s.MustApply(withDefaults(s.Config))
+			if isStopped {
+				s.Incus.Crash("shop-worker")
+				s.MustNot("refresh", s.Refresh())
+			}
+			s.Incus.OnExec = func(_ context.Context, c incustest.Command) (incus.ExecResult, error) {
+				if c.Instance == "shop-worker" && launcher.ParseHold(s.ConfigOf("shop-web")[launcher.HoldKey]).Blocks {
+					return incus.ExecResult{ExitCode: 1}, nil
+				}
+				return incus.ExecResult{}, nil
+			}
+			s.MustApply(withDefaults(s.Tag("1.1.0")))
+			s.MustBeSettled(withDefaults(s.Tag("1.1.0")))
+		})
+	}
+}
+
+func TestServiceWithEarlyClientsReachesOnlyUpdatesThatAllowThem(t *testing.T) {
+	t.Parallel()
+	holds := func(change func(Values) Values) map[string]launcher.Hold {
+		n, seen := RunningNotes(t), sync.Map{}
+		n.Incus.OnStart = func(i incus.Instance) error {
+			seen.Store(i.Config[app.KeyService], launcher.ParseHold(i.Config[launcher.HoldKey]))
+			return nil
+		}
+		n.MustApply(change(withDefaults(n.Set("TAG", "1.1.0"))))
+		all := map[string]launcher.Hold{}
+		for service, hold := range seen.Range {
+			all[service.(string)] = hold.(launcher.Hold)
+		}
+		return all
+	}
+	strict := holds(func(config Values) Values { return config })
+	relaxed := holds(func(config Values) Values { return Overriding(config, "web", Values{"early_clients": true}) })
+
+	reaches := func(from, to launcher.Hold) bool {
+		return to.Blocks && from.TTL() != 0 && from.TTL() <= to.HighestTTL()
+	}
+	if !reaches(relaxed["web"], relaxed["db"]) || !reaches(relaxed["db"], strict["db"]) || reaches(relaxed["web"], strict["db"]) {
+		t.Errorf("the holds are %v with early clients, and %v without", relaxed, strict)
+	}
 }
 
 func TestTunnelInTheNamespaceOfAServiceNeedsConsent(t *testing.T) {
