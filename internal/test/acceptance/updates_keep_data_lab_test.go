@@ -174,7 +174,7 @@ func TestOfficialTimeZoneOfTheServerIsMounted(t *testing.T) {
 	run.file("shop/compose.yaml", fmt.Sprintf(`x-zone: &zone [%[1]s/localtime:/etc/localtime:ro, %[1]s/timezone:/etc/timezone:ro]
 services:
   without: {image: "example/service:1", volumes: *zone}
-  linked: {image: "example/zoned:1", volumes: *zone}
+  linked: {image: "example/orders:1", volumes: *zone}
 `, folder))
 	run.apply(s.provider() + stack("shop"))
 	s.prints("shop-without", "cat /etc/localtime", "here")

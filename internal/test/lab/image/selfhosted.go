@@ -18,6 +18,7 @@ func orders() Recipe {
 	recipe := application{
 		repository: "example/orders", tag: "1", next: "2", broken: "5", config: Config{Entrypoint: []string{"/run.sh"}}, volumes: []string{"/data"},
 		scripts: map[string]string{"/run.sh": "exec application -port 8080 -data /data -health /health -page"},
+		files:   map[string]string{"/usr/share/zoneinfo/UTC": "UTC\n"}, links: map[string]string{"/etc/localtime": "/usr/share/zoneinfo/UTC"}, // as in Debian
 	}.recipe()
 	recipe.Official.Config.ExposedPorts = map[string]struct{}{"8080/tcp": {}}
 	recipe.Official.Releases["3"] = []string{"RELEASE=3", "FAULT=page"}
