@@ -171,9 +171,7 @@ func rehearse(ctx context.Context, o *operation) error {
 		}
 	}
 
-	warnings, err := s.Rehearse(ctx)
-	o.Warnings.Add(warnings...)
-	return err
+	return s.Rehearse(ctx)
 }
 
 // importWhileStopped runs the imports whose source can be copied only while the services are stopped.

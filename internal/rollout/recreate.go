@@ -137,6 +137,7 @@ func measureHandover(r *run, _ context.Context) error {
 func startAll(r *run, ctx context.Context) error {
 	r.group.mayHaveRunOnData.Store(true)
 	for _, rep := range r.replicas {
+		rep.startsUnchecked = r.isHeldOut(rep)
 		if rep.paused && (rep.Action == plan.Leave || rep.Action == plan.Update) {
 			if err := r.startKept(ctx, rep); err != nil {
 				return &stepError{kind: ErrGate, instance: rep.Current.Name, doing: "bring " + rep.Current.Name + " back into service", err: err}
@@ -260,7 +261,7 @@ func (r *run) checkKept(ctx context.Context, rep *replica) error {
 
 // restartKept stops and starts a kept instance, and waits until it is healthy.
 func (r *run) restartKept(ctx context.Context, rep *replica) error {
-	rep.paused = true
+	rep.paused, rep.startsUnchecked = true, false
 	if err := uninterrupted(ctx, func(ctx context.Context) error { return r.instances.Stop(ctx, rep.Current.Name, rep.Current.VM) }); err != nil {
 		return err
 	}

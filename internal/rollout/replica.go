@@ -63,6 +63,9 @@ type replica struct {
 	isHeld         bool                // the instance that serves afterwards may have launcher.HoldKey
 	isFinal        bool                // clients may have written to the new instance, so it is not rolled back
 	onExit         func()              // is called early in a stop of the old instance, when its program has ended; optional
+
+	// startsUnchecked is set if the kept instance can't be healthy before clients are let in. checkHeldOut checks it then.
+	startsUnchecked bool
 }
 
 // addReplicas sets r.replicas. nodes has the chosen node of each new instance that isn't pinned to one.

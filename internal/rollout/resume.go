@@ -39,9 +39,9 @@ func (r *run) startOldVersion(ctx context.Context, old *inventory.Instance) (*in
 }
 
 // startCurrent starts a replica's existing instance, and waits until it passes the health gate of configuration a. One passing check is enough if the
-// rollout itself has stopped the instance temporarily. An instance that is held out can't be healthy yet, and is checked later by checkHeldOut.
+// rollout itself has stopped the instance temporarily.
 func (r *run) startCurrent(ctx context.Context, a renderer.App, rep *replica) (*inventory.Instance, error) {
-	if r.isHeldOut(rep) && !r.group.commitSent {
+	if rep.startsUnchecked {
 		running := *rep.Current
 		running.State = inventory.Running
 		return &running, r.startOrUnfreeze(ctx, rep.Current)

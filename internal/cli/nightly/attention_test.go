@@ -14,7 +14,7 @@ func TestWhichWarningsOfAnApplyAreReported(t *testing.T) {
 		{`Volume starts empty (apply of stack "shop")`, "", true},
 		{`Data not restored (apply of App "web")`, "", true},
 		{`A title of the future (apply of stack "shop")`, "", true},
-		{`Rehearsal passed (apply of stack "shop")`, "", false},
+		{`Drill passed (apply of stack "shop")`, "", false},
 		{`Instance "nas" will be down for about 3s`, "It stops.\n\nRoot disk will be replaced: it is.", true},
 		{`App "web" will be down for about 3s`, "It stops.", false},
 		{`Volume is gone (stack "shop")`, "", true},

@@ -111,6 +111,6 @@ func (n *jobRun) runAndRecord(ctx context.Context, variables []string, arguments
 // a resource changes count. Of the plan before it, only losses count, because the last plan of the night repeats the other warnings.
 func needsAttention(d terraform.Diagnostic) bool {
 	m := brief.MessageOf(d)
-	isGoodNews := m.Title == "Rehearsal passed" || m.Title == "Drill passed"
+	isGoodNews := m.Title == "Drill passed"
 	return m.IsDataLoss() || (strings.Contains(d.Summary, " (apply of ") && !isGoodNews)
 }

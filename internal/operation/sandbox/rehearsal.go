@@ -18,11 +18,12 @@ import (
 
 // Rehearse tests an update by starting the new version in the sandbox, on clones of the live volumes. The live instances are not stopped. The error is a
 // *rollout.Failure.
-func (s Sandbox) Rehearse(ctx context.Context) (app.Warnings, error) {
+func (s Sandbox) Rehearse(ctx context.Context) error {
 	r := &rehearsal{Sandbox: s}
 	passed, f := s.Run(ctx, r.cloneVolumes)
 	if f == nil {
-		return app.Warnings{{Title: "Rehearsal passed", Text: "on a copy of its data, the new version was healthy: " + passed.Startups + "."}}, nil
+		s.Engine.Instances().Log(ctx, "the rehearsal has passed: "+passed.Startups, app.StepLogFields())
+		return nil
 	}
 
 	f.Doing, f.Now = "start the new version on a copy of its data", append(f.Now, "The old version was never stopped, and its data is untouched.")
@@ -36,7 +37,7 @@ func (s Sandbox) Rehearse(ctx context.Context) (app.Warnings, error) {
 				"with its agent, a rehearsal freezes the instances for a moment.")
 		}
 	}
-	return nil, f
+	return f
 }
 
 // rehearsal holds the state of one call of Rehearse.

@@ -73,9 +73,7 @@ func VersionWarnings(ctx context.Context, e *rollout.Engine, apps []rollout.Plan
 
 		warning := inventory.Warning("Followed image has no version", "%q doesn't say which version it contains. A new major version is "+
 			"therefore not held back, although it may convert the data. To avoid that, follow a tag that names the major version", a.Want.App.Image)
-		if !a.Plan.ChangesDigest(a.Want.Expected) { // the plan installs no new build, so stop showing the warning after the next apply
-			warning.Kind = app.ShownOnce
-		}
+		warning.Kind = app.ShownOnce
 		all = append(all, warning)
 	}
 	return all

@@ -4,6 +4,7 @@ package acceptance_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"regexp"
@@ -16,6 +17,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-testing/plancheck"
 	"github.com/hashicorp/terraform-plugin-testing/tfjsonpath"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider"
 	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
@@ -23,8 +25,11 @@ import (
 )
 
 // TestMain sets the registry namespace of the provider. The test framework defaults to HashiCorp's namespace.
+// plainTerraform is the environment of a user who runs Terraform without the homelabops command. Most tests also read the descriptions of updates.
+const plainTerraform = app.DescribeVariable + "="
+
 func TestMain(m *testing.M) {
-	if err := os.Setenv("TF_ACC_PROVIDER_NAMESPACE", "homelabops"); err != nil {
+	if err := errors.Join(os.Setenv("TF_ACC_PROVIDER_NAMESPACE", "homelabops"), os.Setenv(app.DescribeVariable, "1")); err != nil {
 		panic(err)
 	}
 	m.Run()

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -57,11 +58,13 @@ func (v *browser) homeServer(tags *movingTag) string {
 func TestOfficialHomeServer(t *testing.T) {
 	const vault, media, news = "https://vault.home.test/release", "https://media.home.test/release", "https://news.home.test/healthcheck"
 	v := &browser{home: newHome(t, "home-server"), lan: lab.NewNeighbour(t), roots: x509.NewCertPool()}
+	v.cli.w.Env = append(v.cli.w.Env, plainTerraform)
 	tags := newMovingTag(t)
 	tags.publishHomeServer("", "")
 	config := v.homeServer(tags)
 
 	out := v.cli.applies(strings.NewReplacer(`"media.${`, `# "media.${`, "media = { app", "# media = { app").Replace(config))
+	t.Logf("the warnings of the first apply: %q", warningsIn(out))
 	outputHas(t, out, `(stack "media")`)
 	for _, stack := range []string{`(stack "vault")`, `(stack "news")`} {
 		outputHas(t, out, "Followed image has no version "+stack) // the lab's images have no labels
@@ -94,7 +97,11 @@ func TestOfficialHomeServer(t *testing.T) {
 	failing := v.load(vault, 1)
 	updated := v.load(media, 1)
 	third := v.load(news, 4)
-	outputHas(t, v.cli.fails(config), "Error: Rolled back", failedMigration)
+	night := v.cli.fails(config)
+	outputHas(t, night, "Error: Rolled back", failedMigration)
+	if warnings := warningsIn(night); len(warnings) > 0 {
+		t.Errorf("the updates have the warnings %q", warnings)
+	}
 	only := func(counts map[string]int, want ...string) {
 		t.Helper()
 		if !slices.Equal(slices.Sorted(maps.Keys(counts)), want) {
@@ -114,4 +121,8 @@ func TestOfficialHomeServer(t *testing.T) {
 	v.cli.settled() // the next night skips the broken build
 	v.cli.destroy()
 	v.must(v.has())
+}
+
+func warningsIn(output string) []string {
+	return regexp.MustCompile(`Warning: .*`).FindAllString(ofALocalBuild.ReplaceAllString(output, ""), -1)
 }

@@ -63,7 +63,7 @@ func warns(t *testing.T, output string, titles ...string) {
 	t.Helper()
 	output = ofALocalBuild.ReplaceAllString(output, "")
 	t.Logf("%d lines:\n%s", strings.Count(output, "\n"), output)
-	got := regexp.MustCompile(`Warning: (.*)`).FindAllString(output, -1)
+	got := warningsIn(output)
 	if len(got) != len(titles) || strings.Contains(output, "similar warning") {
 		t.Errorf("the warnings are %q, want %q", got, titles)
 	}
@@ -97,7 +97,7 @@ func TestOfficialLogsLastAndAStackRests(t *testing.T) {
 
 	run.apply(s.talkative(2)) // whether it still warns of the crashes depends on the time
 	failed := run.fails(s.talkative(3))
-	warns(t, failed)
+	warns(t, failed, "will be down for")
 	outputHas(t, failed, `Stack "shop", service "web"`, "migration failed", "All services run as before the update.")
 	const history = "g0 release 1 g0 release 1 panic 1: canary-password g0 release 1 panic 2: canary-password g0 release 1 panic 3: canary-password " +
 		"g0 release 1 g1 release 2 g2 release 3 migration failed g1 release 2"
@@ -170,7 +170,7 @@ func (s *stage) rests(run *cli) {
 
 	outputHas(s.t, run.fails(s.talkative(3)), "Error: Rolled back", "migration failed")
 	s.prints("shop-web", "cat /owned/seed", "summer")
-	warns(s.t, run.applies(s.talkative(4)))
+	warns(s.t, run.applies(s.talkative(4)), "will be down for")
 	states("RUNNING")
 }
 

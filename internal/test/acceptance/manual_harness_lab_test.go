@@ -37,7 +37,7 @@ func newLearner(t *testing.T, transcript string) *learner {
 	r := &learner{stage: newStage(t)}
 	config, run := r.tutorial("README.md")
 	r.cli = run
-	run.w.Env = append(run.w.Env, "TF_CLI_ARGS=-no-color", "CLI="+run.w.CLI,
+	run.w.Env = append(run.w.Env, plainTerraform, "TF_CLI_ARGS=-no-color", "CLI="+run.w.CLI,
 		"INCUS_DIR="+r.Server().Dir, "INCUS_CONF="+r.Server().CLI, "INCUS_PROJECT="+r.project)
 	run.write(config)
 	run.file("compose.yaml", fromPage(t, "README.md", "", "yaml"))

@@ -73,7 +73,7 @@ func TestOfficialStackMediaWikiGetsTwoMajorUpgrades(t *testing.T) {
 
 	says(t, run.fails(config("17.6", oldMount)), `upgrade_to = "17"`)
 	rehearsed := strings.Replace(config("17.6", oldMount, upgradeTo("17")), "rollout = {", "rollout = { rehearse = true,", 1)
-	says(t, run.applies(rehearsed), "Database is upgraded", "Rehearsal passed")
+	says(t, run.applies(rehearsed), "Database is upgraded")
 	same("17")
 	at17 := want
 

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/collation"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
 )
 
@@ -214,7 +215,7 @@ func TestOfficialMajorUpgradeAndReturn(t *testing.T) {
 // built with an older library, and a table that ANALYZE can't read.
 func (p singlePostgres) rebuildsOutdatedIndexes(t *testing.T) {
 	t.Helper()
-	statements, err := os.ReadFile("../../renderer/types/postgres/rebuild.sql")
+	analyze, err := os.ReadFile("../../renderer/types/postgres/analyze.sql")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -226,8 +227,8 @@ func (p singlePostgres) rebuildsOutdatedIndexes(t *testing.T) {
 		create server offline foreign data wrapper postgres_fdw;
 		create table logs (n int) partition by list (n);
 		create foreign table remote_logs partition of logs default server offline`)
-	p.incus("exec", "db", "--", "sh", "-c", `printf '%s\n' "$0" | psql "$1" -v ON_ERROR_STOP=1 -v old=same -v new=same`,
-		string(statements), "host=127.0.0.1 user=postgres password=s3cret dbname=outdated")
+	p.incus("exec", "db", "--", "sh", "-c", `printf '%s\n' "$0" | psql "$1" -v ON_ERROR_STOP=1 -v old=same -v new=same -v rebuild=true`,
+		collation.Statements+string(analyze), "host=127.0.0.1 user=postgres password=s3cret dbname=outdated")
 	const rebuilt = "select string_agg(relname, ' ' order by relname) from pg_class where relname like 'names%' and relfilenode <> oid"
 	if got, want := mustQuery(t, outdated, rebuilt), "names_danish_key names_sorted_key"; got != want {
 		t.Errorf("the rebuilt indexes are %q, want %q", got, want)

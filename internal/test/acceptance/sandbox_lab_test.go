@@ -175,7 +175,6 @@ func TestOfficialDrillFindsADamagedBackup(t *testing.T) {
 	s.prints("wiki", "cat /cache/rows", "row")
 	out = run.applies(config(2) + `data "homelabops_backups" "all" { backup = homelabops_backup.offsite.id }
 output "drilled" { value = join(" ", [for name, s in data.homelabops_backups.all.status : name if s.last_drill != null]) }`)
-	says(t, out, "Rehearsal passed")
 	says(t, out, `drilled = "ledger wiki"`)
 	run.settled()
 	s.isTidy()

@@ -59,7 +59,7 @@ func TestOfficialClientsWait(t *testing.T) {
 	const inFlight = 6 // a request that is under way at the stop fails, and on a busy machine some are
 
 	for _, step := range []func(){
-		func() { run.apply(config(2, `min_healthy_time = "3s"`)) },
+		func() { says(t, run.applies(config(2, `min_healthy_time = "3s"`)), "Clients wait.") },
 		func() {
 			says(t, run.fails(config(3, `min_healthy_time = "3s"`)), "Rolled back", "the migration failed")
 		},

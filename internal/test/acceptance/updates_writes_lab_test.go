@@ -223,6 +223,30 @@ func TestOfficialAppHoldsBackClientsOnIPv6(t *testing.T) {
 	run.destroy()
 }
 
+func TestOfficialEarlyServiceAndStoppedWorkerPassAGoodUpdate(t *testing.T) {
+	s := newStage(t)
+	run := s.cli()
+	run.file("shop/compose.yaml", `x-needs: &needs {test: "timeout 2 wget -q -O - http://store:8080/release", interval: 2s}
+services:
+  store: {image: "example/orders:${TAG}", restart: always, volumes: [data:/data], networks: [back]}
+  front: {image: "example/orders:${TAG}", restart: always, healthcheck: *needs, depends_on: [store], networks: [default, back]}
+  worker: {image: "example/orders:1", restart: always, entrypoint: [sleep, 1d], init: true, healthcheck: *needs, depends_on: [store], networks: [back]}
+volumes: {data: }
+networks: {back: }
+`)
+	config := func(tag int) string {
+		const early = "overrides = { front = { early_clients = true } }"
+		return s.provider() + strings.Replace(stack("shop", fmt.Sprintf("variables = { TAG = %d }", tag)), quickStack, early, 1)
+	}
+	run.apply(config(1))
+	s.incus("stop", "shop-worker")
+	run.apply(config(2))
+	s.prints("shop-worker", "wget -q -O - http://store:8080/release", "2")
+	s.prints("shop-front", "cat /proc/sys/net/ipv4/ip_default_ttl", "64")
+	run.settled()
+	run.destroy()
+}
+
 // The launchers of 025ea623 can't hold back clients, and an update doesn't replace the instance of an unchanged service.
 func TestOfficialUpgradeHoldsBackTheClientsOfAnUnchangedService(t *testing.T) {
 	s := newStage(t)

@@ -37,9 +37,7 @@ func TestARehearsalHasNoWayIntoTheHomeNetwork(t *testing.T) {
 		}
 		return nil
 	}
-	updated := s.Apply(s.Tag("1.1.0"))
-	s.MustNot("update", updated)
-	Mentions(t, updated, "Rehearsal passed")
+	s.MustApply(s.Tag("1.1.0"))
 	if _, started := copies.Load("cron"); !started {
 		t.Error("the sandbox lacks a service")
 	}

@@ -27,7 +27,7 @@ func TestBuildThatFailsItsRehearsalStopsNothingAndIsSkipped(t *testing.T) {
 	s.MustBeSettled(config)
 	push("1.3.0")
 	s.MustNot("refresh", s.Refresh())
-	Mentions(t, s.Apply(config), "Rehearsal passed", "shop-web after")
+	s.MustApply(config)
 	s.Holds("1.0.0 1.3.0")
 	s.HasNoSandbox()
 }
