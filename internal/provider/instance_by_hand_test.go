@@ -187,7 +187,8 @@ func TestImportedInstanceIsNotReplacedForItsType(t *testing.T) {
 	w.CreateUnmanaged(unmanaged(incus.InstancePut{}))
 	r := w.Machine()
 	w.MustNot("import", r.ImportBy("nas", nil))
-	Says(t, r.Plan(Nas(Values{"type": "virtual-machine"})).Diagnostics, "Change refused", "another name or type would delete its root disk", "Nothing was changed")
+	Says(t, r.Plan(Nas(Values{"type": "virtual-machine"})).Diagnostics, "Change refused",
+		"another name or type would delete its root disk", "Nothing was changed")
 	if c := r.Plan(Nas(Values{"type": "container"})); HasError(c.Diagnostics) || c.Replace {
 		t.Errorf("with its current type: forces a new resource: %t, %s", c.Replace, Texts(c.Diagnostics))
 	}

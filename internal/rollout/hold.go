@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"path"
 	"slices"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
@@ -81,9 +83,15 @@ func (r *run) holdTag(rep *replica) string {
 	hold := r.holdOf(rep)
 	if hold.Blocks {
 		hold.Admits = r.admittedSenders(rep)
+		hold.AnswersProxies = slices.ContainsFunc(r.seen.Project.Instances, runsCaddy)
 	}
 	rep.isHeld = hold.Text() != ""
 	return hold.Text()
+}
+
+func runsCaddy(raw incus.Instance) bool {
+	image := app.UnpackImageConfig(raw.Config[app.KeyImageConfig])
+	return image != nil && slices.ContainsFunc(slices.Concat(image.Entrypoint, image.Command), func(word string) bool { return path.Base(word) == "caddy" })
 }
 
 // admittedSenders returns the senders that have to reach a replica although they are no insiders.

@@ -36,6 +36,9 @@ type Hold struct {
 	AdmitsEarly bool `json:"admits_early,omitempty"`
 	// Admits lists the senders that aren't blocked although they are no insiders.
 	Admits []netip.Prefix `json:"admits,omitempty"`
+	// AnswersProxies lets blocked proxies connect, although their requests wait. Caddy needs that, because it gives up connecting after three
+	// seconds. It is off otherwise, because a server with a short listen queue drops some of these half-open connections.
+	AnswersProxies bool `json:"answers_proxies,omitempty"`
 	// Wait is how long blocked clients are left waiting. After that, they are refused.
 	Wait time.Duration `json:"wait,omitempty"`
 }

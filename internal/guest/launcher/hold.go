@@ -124,10 +124,10 @@ func inputRules(hold launcher.Hold, isWaiting bool) [][]byte {
 		return append(rules, slices.Concat(hasProtocol(unix.IPPROTO_TCP), rejectWithReset), drop)
 	}
 
-	// A client that gets no answer keeps trying, and is served by the old version after a rollback. But Caddy gives up connecting after three seconds.
-	// So a proxy gets its SYN answered, and only its later packets are dropped: it then counts as connected, while the program sees no connection yet.
+	// A client that gets no answer keeps trying, and is served by the old version after a rollback. If a proxy gets its SYN answered, and only its
+	// later packets are dropped, it counts as connected, while the program sees no connection yet.
 	for _, proxies := range []netip.Prefix{privateRange, addressOf("eth0").Masked()} {
-		if proxies.IsValid() {
+		if hold.AnswersProxies && proxies.IsValid() {
 			rules = append(rules, slices.Concat(comesFrom(proxies), hasTCPFlags(flagSYN|flagACK, flagSYN), accept))
 		}
 	}
@@ -154,7 +154,8 @@ func (f *holdFilter) setTTL(ttl byte) (err error) {
 		err, f.usualTTL = os.WriteFile(setting, f.usualTTL, 0), nil
 		return err
 	case f.usualTTL == nil:
-		if f.usualTTL, err = os.ReadFile(setting); err != nil {
+		f.usualTTL, err = os.ReadFile(setting)
+		if err != nil {
 			return err
 		}
 	}

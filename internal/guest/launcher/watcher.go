@@ -109,8 +109,8 @@ func (w *watcher) watchAndStatus() (launcher.Watch, launcher.Status) {
 	return w.watch, w.status
 }
 
-// syncWithIncus reads the Hold and the Watch from Incus and reports the ready state, each time that syncNeeded fires. The state is reported repeatedly, because Incus
-// forgets it when it restarts, and a write by an apply may undo it.
+// syncWithIncus reads the Hold and the Watch from Incus and reports the ready state, each time that syncNeeded fires.
+// The state is reported repeatedly, because Incus forgets it when it restarts, and a write by an apply may undo it.
 func (w *watcher) syncWithIncus() {
 	lastText := "no Watch has this text" // so that the first read counts as a change, even if the tag is empty
 	var filter holdFilter

@@ -319,7 +319,8 @@ func (p *Planning) refusal() string {
 	case p.takeover.Pending && p.ReplacesInstance() && !p.Draft.Want.Rollout.Accepted.Discards("/"):
 		state := p.State.Shared()
 		return fmt.Sprintf("it was imported, and the configuration does not match it: %s. This change would replace the instance and delete its root disk. "+
-			"Change the configuration to match the instance. With an `import` block, `terraform plan -generate-config-out=FILE` writes a matching configuration. "+
+			"Change the configuration to match the instance. "+
+			"With an `import` block, `terraform plan -generate-config-out=FILE` writes a matching configuration. "+
 			"To give up the root disk, set rollout = { discard = [\"/\"] }.",
 			strings.Join(differences(first(p.PriorDraft.Render()), first(p.rendered), state.Image.ValueString(), p.Draft.Want.App.Image), ", "))
 	case p.Plan.Strategy == plan.Refused:

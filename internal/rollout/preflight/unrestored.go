@@ -122,5 +122,6 @@ func (c PlannedChange) findDatabase(ctx context.Context, old *inventory.Instance
 func (c PlannedChange) isCoveredBelow(name, mount string) bool {
 	covers := func(at string) bool { return len(at) > len(mount) && app.PathIsWithin(name, at) }
 	volume, _ := c.Want.App.VolumeAt(name)
-	return covers(volume.Path) || slices.ContainsFunc(slices.Collect(maps.Values(c.Want.App.Devices)), func(d map[string]string) bool { return covers(d["path"]) })
+	devices := slices.Collect(maps.Values(c.Want.App.Devices))
+	return covers(volume.Path) || slices.ContainsFunc(devices, func(d map[string]string) bool { return covers(d["path"]) })
 }

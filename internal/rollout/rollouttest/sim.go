@@ -109,8 +109,11 @@ func New(t *testing.T, replicas int, options ...incustest.Option) *Sim {
 		}},
 		Replicas: app.Replicas{Count: replicas},
 		Endpoint: &app.Endpoint{ListenAddress: Listen, Ports: []app.Port{{Protocol: "tcp", Listen: 80, Target: 8080}}},
-		Rollout:  plan.Policy{MinHealthyTime: 4 * time.Second, HealthyDeadline: 20 * time.Second, SettleTime: 2 * time.Second, DrainTimeout: 10 * time.Second, HasSettleTime: true},
-		Health:   plan.HealthChecks{Interval: 2 * time.Second, Timeout: 5 * time.Second},
+		Rollout: plan.Policy{
+			MinHealthyTime: 4 * time.Second, HealthyDeadline: 20 * time.Second, DrainTimeout: 10 * time.Second,
+			SettleTime: 2 * time.Second, HasSettleTime: true,
+		},
+		Health: plan.HealthChecks{Interval: 2 * time.Second, Timeout: 5 * time.Second},
 	}}
 	return s
 }

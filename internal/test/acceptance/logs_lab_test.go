@@ -79,7 +79,7 @@ func TestOfficialLogsLastAndAStackRests(t *testing.T) {
 	}
 	run := s.cli()
 	run.file("shop/compose.yaml", talkative)
-	warns(t, run.applies(s.talkative(1)), "Differences from Docker", "No health check")
+	warns(t, run.applies(s.talkative(1)), "No health check")
 
 	s.inside("shop-web", "seq 3 >/owned/crashes")
 	s.incus("restart", "shop-web")

@@ -89,7 +89,8 @@ func writeOrders(t *testing.T, dial func(context.Context, string, string) (net.C
 	}
 	for _, path := range slices.Sorted(maps.Keys(results)) {
 		r := results[path]
-		t.Logf("%-8s %4d acknowledged, %4d failed, median wait %.1fs, longest %.1fs", path, len(r.Bodies), r.Failed, r.MedianWait().Seconds(), r.Slowest.Seconds())
+		t.Logf("%-8s %4d acknowledged, %4d failed, median wait %.1fs, longest %.1fs",
+			path, len(r.Bodies), r.Failed, r.MedianWait().Seconds(), r.Slowest.Seconds())
 	}
 	return results
 }
