@@ -1,10 +1,12 @@
 package provider_test
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
@@ -43,4 +45,39 @@ func TestPlanAndRollbackNameUpstreamsWithData(t *testing.T) {
 	failed := wiki.Apply(stateful("wiki", "1.1.0", "db", "web"))
 	Says(t, failed, "Rolled back", "Invalid devices")
 	quiet("the rollback of an instance that never ran", Texts(failed))
+}
+
+func TestDatabaseOfARestoredUpstreamMustBeInItsVolumes(t *testing.T) {
+	t.Parallel()
+	folder := Values{"type": "disk", "source": "/srv/more", "path": "/more"}
+	volume := Values{"type": "disk", "source": "more", "path": "/more", "pool": incustest.DefaultPool}
+	for name, c := range map[string]struct {
+		device        Values
+		written, want string
+	}{
+		"in a folder":            {folder, "/more/PG_VERSION", "/srv/more"},
+		"in a mounted volume":    {volume, "/more/PG_VERSION", "more"},
+		"in a volume of its own": {folder, "/data/PG_VERSION", ""},
+		"other files":            {folder, "/more/film.mkv", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := NewWorld(t)
+			w.Must(w.Incus.Client(t).CreateStoragePoolVolume(t.Context(), incustest.DefaultPool, incus.StorageVolume{Name: "more", Type: "custom"}))
+			db, wiki := w.App(), w.App()
+			db.MustApply(With(stateful("db", "1.0.0"), "devices", Values{"more": c.device}))
+			wiki.MustApply(owner("1.0.0"))
+			w.Appends(w.Incus.Names()[0], c.written, "17")
+
+			if c.want == "" {
+				wiki.MustApply(owner("1.1.0"))
+				return
+			}
+			accepting := fmt.Sprintf("unrestored = [%q]", c.want)
+			Says(t, wiki.Plan(owner("1.1.0")).Diagnostics, "Change refused", c.want+" has a database", accepting)
+			w.Configure(Values{}) // a run that doesn't plan the upstream
+			Says(t, wiki.Plan(owner("1.1.0")).Diagnostics, "Change refused", c.want+" has a database", accepting)
+			wiki.MustApply(owner("1.1.0", Values{"rollout": Values{"unrestored": []any{c.want}}}))
+		})
+	}
 }

@@ -157,7 +157,11 @@ func (r *run) problems(ctx context.Context) ([]inventory.Problem, error) {
 	if err != nil {
 		return nil, err
 	}
-	all = slices.Concat(all, undecided, r.unheldClientProblems(), preflight.UnrestoredProblems(ctx, changeOf(r)))
+	unrestored, err := preflight.UnrestoredProblems(ctx, changeOf(r))
+	if err != nil {
+		return nil, err
+	}
+	all = slices.Concat(all, undecided, r.unheldClientProblems(), unrestored)
 	ofData, err := r.pointStore().Check(ctx, plannedAppOf(r))
 	if all = append(all, ofData...); err != nil || r.members == nil {
 		return all, err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/database"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
@@ -29,26 +30,37 @@ type outsideMount struct {
 	fix  string // how to get the data into the restore point
 }
 
+// dataHolder is the App or one of the upstreams that a rollback restores with it.
+type dataHolder struct {
+	app      renderer.App
+	instance *inventory.Instance // shows the files of the App's mounts
+}
+
 // UnrestoredProblems returns a refusal for each database outside the restore point that a new image could change.
-func UnrestoredProblems(ctx context.Context, c PlannedChange) (all []inventory.Problem) {
-	old := c.Seen.First()
-	if old == nil || !c.meetsNewImage() || c.Plan.RestorePoint != "" {
-		return nil
+func UnrestoredProblems(ctx context.Context, c PlannedChange) (all []inventory.Problem, err error) {
+	if c.Seen.First() == nil || !c.meetsNewImage() || c.Plan.RestorePoint != "" {
+		return nil, nil
+	}
+	holders, err := c.dataHolders(ctx)
+	if err != nil {
+		return nil, err
 	}
 
 	refuse := func(name, finding, fix string) {
 		all = append(all, inventory.Refusal("%s. A rollback doesn't restore that, so the old version could find a database that the new image "+
 			"has migrated. %sTo accept this risk, set:\n\n  rollout = { unrestored = [%q] }", finding, fix, name))
 	}
-	for _, m := range c.outsideMounts() {
-		if c.acceptsUnrestored(m.name) {
-			continue
-		}
-		switch file, err := c.findDatabase(ctx, old, m.at); {
-		case err != nil:
-			refuse(m.name, fmt.Sprintf("%s could not be searched (%s), and may have a database", m.name, err), "If it has none, there is no risk. ")
-		case file != "":
-			refuse(m.name, fmt.Sprintf("%s has a database (%s)", m.name, path.Join(m.name, strings.TrimPrefix(file, m.at))), m.fix)
+	for _, holder := range holders {
+		for _, m := range holder.outsideMounts() {
+			if c.acceptsUnrestored(m.name) {
+				continue
+			}
+			switch file, err := c.findDatabase(ctx, holder, m.at); {
+			case err != nil:
+				refuse(m.name, fmt.Sprintf("%s could not be searched (%s), and may have a database", m.name, err), "If it has none, there is no risk. ")
+			case file != "":
+				refuse(m.name, fmt.Sprintf("%s has a database (%s)", m.name, path.Join(m.name, strings.TrimPrefix(file, m.at))), m.fix)
+			}
 		}
 	}
 	for _, name := range c.Want.Neighbours.Databases {
@@ -56,7 +68,33 @@ func UnrestoredProblems(ctx context.Context, c PlannedChange) (all []inventory.P
 			refuse(name, "it uses "+name+", the database of another stack", "Back that database up before an update, or move it into this stack. ")
 		}
 	}
-	return all
+	return all, nil
+}
+
+// dataHolders returns the App, and its existing upstreams with restore = true.
+func (c PlannedChange) dataHolders(ctx context.Context) ([]dataHolder, error) {
+	all := []dataHolder{{c.Want.App, c.Seen.First()}}
+	for _, name := range c.Want.App.Owned() {
+		upstream, err := c.Reader.List(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		instance := upstream.First()
+		if instance == nil {
+			continue
+		}
+
+		want, isKnown := c.Want.Others.Upstreams[name]
+		if !isKnown { // a rollback then restores each volume that the instance mounts
+			want.App.Name, want.App.Devices = name, maps.Clone(instance.OwnDevices)
+			for device := range instance.Mounts {
+				want.App.Volumes = append(want.App.Volumes, renderer.Volume{Path: instance.Devices[device]["path"]})
+			}
+			maps.DeleteFunc(want.App.Devices, func(_ string, device map[string]string) bool { return device["pool"] != "" })
+		}
+		all = append(all, dataHolder{want.App, instance})
+	}
+	return all, nil
 }
 
 // meetsNewImage reports whether a new image runs on the App's data after the change.
@@ -72,17 +110,24 @@ func (c PlannedChange) acceptsUnrestored(name string) bool {
 	return slices.ContainsFunc(c.Want.Rollout.Accepted.Unrestored, func(accepted string) bool { return app.PathIsWithin(name, path.Clean(accepted)) })
 }
 
-// outsideMounts returns the folders of the server, the shares and the external volumes to which the App can write.
-func (c PlannedChange) outsideMounts() (all []outsideMount) {
-	a := c.Want.App
+// outsideMounts returns the folders of the server, the shares and the unmanaged volumes to which the App can write.
+func (h dataHolder) outsideMounts() (all []outsideMount) {
+	a := h.app
 	for _, name := range slices.Sorted(maps.Keys(a.Devices)) {
 		device := a.Devices[name]
+		if app.IsTrue(device["readonly"]) {
+			continue
+		}
+		if mounted, isVolume := inventory.MountsOf(a.Devices)[name]; isVolume && device["path"] != "" {
+			all = append(all, outsideMount{mounted.Volume, device["path"],
+				fmt.Sprintf("Mount it in the volumes of %s with existing = %q, and not as a device. ", a.Name, mounted.Volume)})
+		}
 		folder, isData := app.ServerDataPath(device)
-		if !isData || app.IsTrue(device["readonly"]) {
+		if !isData {
 			continue
 		}
 
-		fix := "Move the data into a volume. "
+		fix := "Move the data into a volume of " + a.Name + ". "
 		if a.IsService() && device[app.KeyShared] == "" {
 			fix = fmt.Sprintf("To copy the folder into a volume, which rollbacks restore, set:\n\n  adopt_folders = [%q]\n\n", folder)
 		}
@@ -101,27 +146,27 @@ func (c PlannedChange) outsideMounts() (all []outsideMount) {
 	return all
 }
 
-// findDatabase returns the path of a database's file or folder in a mount of the old instance, or "". Incus doesn't show the mounts of a stopped
-// instance, so then only its image can tell.
-func (c PlannedChange) findDatabase(ctx context.Context, old *inventory.Instance, mount string) (string, error) {
-	if folder := database.FolderOf(old); folder != "" && app.PathIsWithin(folder, mount) && !c.isCoveredBelow(folder, mount) {
+// findDatabase returns the path of a database's file or folder in a mount, or "". Incus doesn't show the mounts of a stopped instance, so then only
+// its image can tell.
+func (c PlannedChange) findDatabase(ctx context.Context, h dataHolder, mount string) (string, error) {
+	if folder := database.FolderOf(h.instance); folder != "" && app.PathIsWithin(folder, mount) && !h.isCoveredBelow(folder, mount) {
 		return folder, nil
 	}
-	if !old.Running() {
+	if !h.instance.Running() {
 		return "", nil
 	}
 
 	ctx, stop := context.WithTimeout(ctx, searchTimeout)
 	defer stop()
-	return c.Incus.UseTarget(anyNode).SearchFolder(ctx, incus.FileTree{Instance: old.Name}, mount, func(e incus.Entry) bool {
-		return !c.isCoveredBelow(e.Path, mount) && database.IsFileOfOne(e)
+	return c.Incus.UseTarget(anyNode).SearchFolder(ctx, incus.FileTree{Instance: h.instance.Name}, mount, func(e incus.Entry) bool {
+		return !h.isCoveredBelow(e.Path, mount) && database.IsFileOfOne(e)
 	})
 }
 
 // isCoveredBelow reports whether a path in a mount belongs to a volume or to another disk that is mounted inside it.
-func (c PlannedChange) isCoveredBelow(name, mount string) bool {
+func (h dataHolder) isCoveredBelow(name, mount string) bool {
 	covers := func(at string) bool { return len(at) > len(mount) && app.PathIsWithin(name, at) }
-	volume, _ := c.Want.App.VolumeAt(name)
-	devices := slices.Collect(maps.Values(c.Want.App.Devices))
+	volume, _ := h.app.VolumeAt(name)
+	devices := slices.Collect(maps.Values(h.app.Devices))
 	return covers(volume.Path) || slices.ContainsFunc(devices, func(d map[string]string) bool { return covers(d["path"]) })
 }

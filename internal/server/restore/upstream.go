@@ -80,7 +80,7 @@ func (c PlannedApp) sharingProblems() []inventory.Problem {
 }
 
 // upstreamProblems returns a problem if the data of the owned upstream a can't be restored. If the change takes a restore point, it also checks the
-// free space, and warns about data that a rollback would miss or discard.
+// free space, and that a rollback would discard no writes of other clients.
 func (s *Store) upstreamProblems(ctx context.Context, c PlannedApp, a inventory.App) ([]inventory.Problem, error) {
 	refuse := func(format string, args ...any) ([]inventory.Problem, error) {
 		p := inventory.Refusal("upstream App %q has restore = true, but %s", a.Name, fmt.Sprintf(format, args...))
@@ -119,7 +119,7 @@ func (s *Store) upstreamProblems(ctx context.Context, c PlannedApp, a inventory.
 	for _, v := range wanted {
 		devices = append(devices, v.Name)
 	}
-	all := append(s.Volumes.CheckSpaceOf(ctx, pools, i, devices), uncoveredDiskWarnings(i, devices)...)
+	all := s.Volumes.CheckSpaceOf(ctx, pools, i, devices)
 	isUpdate := c.Plan.Has(plan.Replace) && c.Plan.RestorePoint == ""
 	if others := otherClientsOf(a, c); others != "" && isUpdate && c.Want.ProtectsWrites() {
 		all = append(all, inventory.Refusal("%s could write to it while the new version is checked, and a rollback would remove those writes. "+
@@ -173,19 +173,6 @@ func (s *Store) isClustered(c PlannedApp, a inventory.App) bool {
 	kind, err := s.Types.Get(i.Tags.Type)
 	isSingle := len(a.Replicas) == 1
 	return err == nil && kind.Type().Class.AllowsRolling() && i.Name == app.InstanceName(a.Name, isSingle, i.Tags.Replica, i.Tags.Generation)
-}
-
-// uncoveredDiskWarnings returns a warning for each writable disk of an instance that is not among the given devices, and so is not part of a restore
-// point.
-func uncoveredDiskWarnings(i *inventory.Instance, devices []string) []inventory.Problem {
-	var all []inventory.Problem
-	for _, name := range slices.Sorted(maps.Keys(i.OwnDevices)) {
-		if !slices.Contains(devices, name) && app.HasDataDisk(map[string]map[string]string{name: i.OwnDevices[name]}) {
-			all = append(all,
-				inventory.Warning("Upstream data is not rolled back", "a restore point has only its volumes, not the data of its device %q", name))
-		}
-	}
-	return all
 }
 
 // otherClientsOf describes the clients of an owned upstream besides its owner, or returns "" if none is known.
