@@ -91,7 +91,7 @@ func TestAnImportTurnsNoComputedValueIntoAnArgument(t *testing.T) {
 	for name, c := range map[string]struct {
 		resource func() *TestResource
 		config   Values
-	}{"web": {w.App, Keeper(Allowed, Values{"image": "web/1.1.0"})}, "nas": {w.Machine, Nas(Allowed, Values{"image": "web/1.1.0"})}} {
+	}{"web": {w.App, Keeper(Allowed, Values{"image": "web/1.1.0"})}, "nas": {w.Machine, Disposable(Nas(Allowed, Values{"image": "web/1.1.0"}))}} {
 		c.resource().MustApply(c.config)
 		r := c.resource()
 		w.MustNot("import", r.ImportBy(name, nil))

@@ -254,7 +254,7 @@ func TestUnmanagedObjectsAreNotTouchedByAnInstance(t *testing.T) {
 	n.untouched("a foreign name", "web")
 	r := w.Machine()
 	config := func(image string) Values {
-		return Values{"name": "nas", "image": image, "volumes": Values{"data": Values{"path": "/data", "retain": false}}, "rollout": Values{"allow_downtime": true}}
+		return Disposable(Nas(Allowed, Values{"image": image, "volumes": Values{"data": Values{"path": "/data", "retain": false}}}))
 	}
 	r.MustApply(config("web/1.0.0"))
 	n.untouched("the creation", "nas")

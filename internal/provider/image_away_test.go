@@ -20,7 +20,7 @@ func TestImageChangedWhileAllNodesAreOffline(t *testing.T) {
 			if kind == MachineType {
 				r = w.Machine()
 				config = Nas(Probed)
-				to = Nas(Probed, Values{"image": "web/1.1.0"})
+				to = Disposable(Nas(Probed, Values{"image": "web/1.1.0"}))
 			}
 			r.MustApply(config)
 			old := At(r.State, "image_fingerprint")

@@ -15,9 +15,9 @@ import (
 func TestInstanceConvergesAfterAKilledUpdate(t *testing.T) {
 	t.Parallel()
 	for name, one := range map[string]killed{
-		"blue-green": {(*World).Machine, "nas", Nas(Probed)},
+		"blue-green": {(*World).Machine, "nas", Disposable(Nas(Probed))},
 		"recreate": {(*World).Machine, "nas", Nas(Probed, Values{
-			"rollout": Values{"allow_downtime": true, "early_clients": true},
+			"rollout": Values{"allow_downtime": true, "early_clients": true, "discard": []any{"/"}},
 			"network": incustest.DefaultNetwork, "static_ip": "10.99.0.20", "volumes": Values{"data": Values{"path": "/data"}},
 		})},
 		"App with a volume": {(*World).App, "web", Keeper(Allowed)},

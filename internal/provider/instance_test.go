@@ -32,19 +32,18 @@ func instanceKeepsItsNameThroughAnUpdate(t *testing.T) {
 	r.MustBeSettled(Nas(Probed))
 	r.Expect("status", "running")
 
-	to := Nas(Probed, Values{"image": "web/1.1.0"})
+	to := Disposable(Nas(Probed, Values{"image": "web/1.1.0"}))
 	c = r.Plan(to)
 	w.MustNot("plan", c.Diagnostics)
 	c.Expect(t, "rollout_plan.strategy", "blue-green")
 	c.Expect(t, "generation", "1")
-	Warns(t, c.Diagnostics, "Root disk will be replaced", "kept: none.")
 	c.Expect(t, "rollout_plan.downtime", "a few seconds")
 	Warns(t, c.Diagnostics, `Instance "nas" will be down for about `, "2s to stop; 1s to start")
 	r.CarriesOutQuietly(c, "instance nas was down for")
 	r.MustBeSettled(to)
 	w.Has("nas")
 
-	Says(t, r.Apply(Nas(Probed, Values{"image": "web/2.0.0-bad"})), "Rolled back", BadVersion, `Instance "nas"`)
+	Says(t, r.Apply(With(to, "image", "web/2.0.0-bad")), "Rolled back", BadVersion, `Instance "nas"`)
 	r.Expect("image", "web/1.1.0")
 	r.MustBeSettled(to)
 	w.MustNot("destroy", r.Destroy())
@@ -77,11 +76,10 @@ func instanceWithAnAddressIsRecreated(t *testing.T) {
 	Says(t, r.Plan(config).Diagnostics, "Change refused", `Instance "nas"`, "fixed MAC", "static address 10.99.0.20", "volume data (at /data)", "allow_downtime", "terraform destroy -refresh=false")
 	config["rollout"] = Values{"allow_downtime": true}
 	Says(t, r.Plan(config).Diagnostics, "Change refused", "clients at the fixed address of nas could write", "doesn't run a container image")
-	config["rollout"] = Values{"allow_downtime": true, "early_clients": true}
+	config["rollout"] = Values{"allow_downtime": true, "early_clients": true, "discard": []any{"/"}}
 	c = r.Plan(config)
 	w.MustNot("plan", c.Diagnostics)
 	Warns(t, c.Diagnostics, `Instance "nas" will be down for about `, "can take up to 30m", "only one instance can use", "static address 10.99.0.20")
-	Warns(t, c.Diagnostics, "Root disk will be replaced", "kept: data.")
 	c.Expect(t, "rollout_plan.strategy", "recreate")
 	w.MustNot("update", r.CarryOut(c))
 	r.MustBeSettled(config)
@@ -270,7 +268,7 @@ func instanceMovesToItsNode(t *testing.T) {
 	r := w.Machine()
 	kept := Values{"volumes": Values{"data": Values{"path": "/data", "size": "1GiB"}}}
 	on := func(node string, more ...Values) Values {
-		return Nas(append([]Values{Probed, kept, {"node": node}}, more...)...)
+		return Disposable(Nas(append([]Values{Probed, kept, {"node": node}}, more...)...))
 	}
 	r.MustApply(on("m1"))
 	r.Expect("location", "m1")
@@ -282,7 +280,6 @@ func instanceMovesToItsNode(t *testing.T) {
 	w.MustNot("plan", c.Diagnostics)
 	Warns(t, c.Diagnostics, "to copy 8 B at 100 MiB/s")
 	Warns(t, c.Diagnostics, "Data moves", "(8 B)", "from pool default on node m1 to pool default on node m2", "is deleted after the rollout")
-	Warns(t, c.Diagnostics, "Root disk will be replaced", "kept: data.")
 	c.Expect(t, "location", "m2")
 	c.Expect(t, "rollout_plan.strategy", "recreate")
 	w.MustNot("move", r.CarryOut(c))
@@ -329,7 +326,7 @@ func protectedInstanceIsNotPartlyUpdated(t *testing.T) {
 	config := Nas(Probed, Values{"config": Values{"security.protection.delete": "true"}})
 	r.MustApply(config)
 	w.Incus.ResetRequests()
-	to := Nas(Probed, Values{"config": Values{"security.protection.delete": "true"}, "image": "web/1.1.0"})
+	to := Disposable(With(config, "image", "web/1.1.0"))
 	Says(t, r.Apply(to), "Change refused", "protected from deletion", "security.protection.delete")
 	if n := w.Incus.Count(ChangesObjects); n > 0 {
 		t.Errorf("%d requests changed objects", n)
@@ -357,7 +354,7 @@ func instanceOnAClusterWithAVolume(t *testing.T) {
 		w.MustNot(name, r.Apply(config))
 		r.MustBeSettled(config)
 		at := At(r.State, "location")
-		config["image"] = "web/1.1.0"
+		config = Disposable(With(config, "image", "web/1.1.0"))
 		w.MustNot(name+": update", r.Apply(config))
 		r.Expect("location", at)
 		r.MustBeSettled(config)
@@ -369,7 +366,7 @@ func TestChangedTypeForcesANewResource(t *testing.T) {
 	w := NewWorld(t)
 	r := w.Machine()
 	r.MustApply(Nas())
-	if c := r.Plan(Nas(Values{"type": "virtual-machine"})); HasError(c.Diagnostics) || !c.Replace {
+	if c := r.Plan(Disposable(Nas(Values{"type": "virtual-machine"}))); HasError(c.Diagnostics) || !c.Replace {
 		t.Errorf("forces a new resource: %t, %s", c.Replace, Texts(c.Diagnostics))
 	}
 	if c := r.Plan(Nas(Values{"type": "container"})); HasError(c.Diagnostics) || c.Replace {

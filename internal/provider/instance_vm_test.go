@@ -83,6 +83,8 @@ func createAVirtualMachine(t *testing.T) {
 	r.MustBeSettled(config)
 
 	config["security"] = Values{"tpm": true, "secure_boot": true}
+	Says(t, r.Plan(config).Diagnostics, "Change refused", "delete its root disk")
+	config = Disposable(config)
 	c = r.Plan(config)
 	w.MustNot("plan", c.Diagnostics)
 	c.Expect(t, "rollout_plan.strategy", "recreate")

@@ -35,7 +35,7 @@ func newNodeIsUnknownWithoutPrivateState(t *testing.T) {
 	m := w.Machine()
 	m.MustApply(Nas(Probed, Values{"node": "m3"}))
 	m.Private = nil
-	m.MustApply(Nas(Probed, Values{"cluster_group": "web", "image": "web/1.1.0"}))
+	m.MustApply(Disposable(Nas(Probed, Values{"cluster_group": "web", "image": "web/1.1.0"})))
 	i, _ := w.Incus.Instance("nas")
 	m.Expect("location", i.Location)
 

@@ -154,9 +154,9 @@ func TestInstanceReturnsToARestorePoint(t *testing.T) {
 	r := w.Machine()
 	r.MustApply(Nas(WithData, Probed, Values{"image": "web/1.0.0"}))
 	w.Must(w.Incus.SetVolumeContent(incustest.DefaultPool, "nas-data", "old"))
-	r.MustApply(Nas(WithData, Probed, Values{"image": "web/1.1.0"}))
+	r.MustApply(Disposable(Nas(WithData, Probed, Values{"image": "web/1.1.0"})))
 	w.Must(w.Incus.SetVolumeContent(incustest.DefaultPool, "nas-data", "new"))
-	back := Nas(WithData, Probed, Values{"image": "web/1.0.0", "restore_point": "nas-g0-1.0.0"})
+	back := Disposable(Nas(WithData, Probed, Values{"image": "web/1.0.0", "restore_point": "nas-g0-1.0.0"}))
 	r.MustApply(back)
 	r.MustBeSettled(back)
 	if got, _ := w.Incus.VolumeContent(incustest.DefaultPool, "nas-data"); got != "old" {

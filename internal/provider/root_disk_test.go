@@ -80,7 +80,47 @@ func TestImportedInstanceKeepsItsRootDiskAfterAnUpdateInPlace(t *testing.T) {
 		Says(t, r.Plan(Nas(limited, change)).Diagnostics, "Change refused", "was imported", "delete its root disk", `discard = ["/"]`)
 	}
 	r.MustApply(Nas(limited, Values{"image": "web/1.1.0"}, discarding("/")))
-	r.MustApply(Nas(limited)) // the new instance is from an image
+}
+
+func TestUpdateDeletesNoRootDiskOfAnOperatingSystem(t *testing.T) {
+	t.Parallel()
+	const container = "work:db:17"
+	newImage := Values{"image": "web/1.1.0"}
+	for name, c := range map[string]struct {
+		before, change Values
+		isRefused      bool
+	}{
+		"a new image":                {nil, newImage, true},
+		"a setting":                  {nil, Values{"config": Values{"security.nesting": "true"}}, true},
+		"a new volume":               {nil, WithData, true},
+		"another name":               {nil, Values{"name": "other"}, true},
+		"another type":               {nil, Values{"type": "virtual-machine"}, true},
+		"a folder is given up":       {discarding("/var"), newImage, true},
+		"the disk is given up":       {discarding("/"), newImage, false},
+		"given up in the same apply": {nil, With(discarding("/"), "name", "other"), false},
+		"a change in place":          {nil, Values{"limits": Values{"memory": "1GiB"}}, false},
+		"a container image":          {Values{"image": container}, Values{"environment": Values{"A": "1"}}, false},
+		"a container image, renamed": {Values{"image": container}, Values{"name": "other"}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newContainerWorld(t, incustest.WithExtensions("instance_oci", "instance_oci_entrypoint", "custom_volume_sftp"))
+			w.Incus.AddContainerImage(WorkRegistry, "db:17", app.ImageConfig{})
+			w.Incus.AddImage("web/1.0.0", "1.0.0")
+			w.Incus.AddImage("web/1.1.0", "1.1.0")
+			r := w.Machine()
+			r.MustApply(Nas(c.before))
+			w.RestartWithWork()
+
+			said := r.Plan(Nas(c.before, c.change)).Diagnostics
+			if c.isRefused {
+				Says(t, said, "Change refused", "runs a whole operating system", "delete its root disk", `discard = ["/"]`)
+				w.MustNot("destroy", r.Destroy())
+				return
+			}
+			w.MustNot("plan", said)
+		})
+	}
 }
 
 func TestUpdateDeletesNoVolumeThatTheClusterDoesNotReplicate(t *testing.T) {

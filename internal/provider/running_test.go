@@ -86,7 +86,7 @@ func TestALogLastsAsLongAsItsServiceAndIsInNoBackup(t *testing.T) {
 
 func TestAppsAndInstancesStopAndStart(t *testing.T) {
 	t.Parallel()
-	for name, config := range map[string]Values{"web": Keeper(Allowed), "nas": Nas(Probed), "web-g0": Web(Values{"replicas": 1})} {
+	for name, config := range map[string]Values{"web": Keeper(Allowed), "nas": Disposable(Nas(Probed)), "web-g0": Web(Values{"replicas": 1})} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := NewWorld(t)

@@ -32,14 +32,14 @@ func TestEachPlanOfAnAppSaysWhatItIs(t *testing.T) {
 	r.Plan(Web(Values{"image": "web/1.2.0"})).Expect(t, "rollout_plan.summary", "#3: 1.1.0 → 1.2.0 (minor), blue-green, no downtime; changed: image")
 
 	machine := w.Machine()
-	machine.MustApply(Nas())
-	c := machine.Plan(Nas(Values{"image": "web/1.1.0"}))
+	machine.MustApply(Disposable(Nas()))
+	c := machine.Plan(Disposable(Nas(Values{"image": "web/1.1.0"})))
 	c.Expect(t, "rollout_plan.summary", "#2: 1.0.0 → 1.1.0 (minor), blue-green, with downtime; changed: image")
 	c.Expect(t, "rollout_plan.steps", "[replace nas]")
 
 	w.Edit("nas", func(i *incus.Instance) { i.Status = incus.StatusStopped })
 	w.MustNot("refresh", machine.Refresh())
-	machine.Plan(Nas(Values{"description": "a"})).Expect(t, "rollout_plan.summary", same+"in-place, no downtime; changed: description; not running")
+	machine.Plan(Disposable(Nas(Values{"description": "a"}))).Expect(t, "rollout_plan.summary", same+"in-place, no downtime; changed: description; not running")
 }
 
 func TestEachPlanOfAStackSaysWhatItIs(t *testing.T) {

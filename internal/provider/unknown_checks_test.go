@@ -133,7 +133,7 @@ func TestAnUnknownValueLeavesTheChecksOfAnAppOrAnInstance(t *testing.T) {
 	t.Parallel()
 	w := NewWorld(t)
 	consent := Values{"rollout": Values{"allow_downtime": true}, "environment": Values{"DB": "a"}}
-	for r, config := range map[*TestResource]Values{w.App(): Keeper(consent), w.Machine(): Nas(consent, Values{"volumes": Keeper()["volumes"]})} {
+	for r, config := range map[*TestResource]Values{w.App(): Keeper(consent), w.Machine(): Disposable(Nas(consent, Values{"volumes": Keeper()["volumes"]}))} {
 		unknown := With(config, "environment", Values{"DB": Later{}})
 		Mentions(t, r.Plan(With(unknown, "profiles", []any{"default", "lost"})).Diagnostics, "Missing on the server", "lost")
 		r.MustApply(config)

@@ -41,7 +41,7 @@ func TestNoTwoWarningsOfARunHaveTheSameTitle(t *testing.T) {
 	for name, r := range map[string]*TestResource{"one": w.App(), "two": w.App(), "three": w.Machine()} {
 		config := Keeper(Allowed, Values{"name": name})
 		if r.Kind == MachineType {
-			config = Nas(WithData, Probed, Values{"name": name})
+			config = Disposable(Nas(WithData, Probed, Values{"name": name}))
 		}
 		r.MustApply(config)
 		r.MustApply(With(config, "image", "web/1.1.0"))

@@ -12,11 +12,13 @@ resource "homelabops_instance" "nas" {
   health = { exec = { command = ["test", "-w", "/srv"] } }
 
   # Only one instance can use the volume: an update stops the old instance before it starts the new one.
-  rollout = { allow_downtime = true }
+  # It also deletes the old root disk, which the plan refuses unless discard allows it.
+  rollout = { allow_downtime = true, discard = ["/"] }
 }
 
 # Without volumes, an update starts the new instance first and keeps the downtime short.
 resource "homelabops_instance" "shell" {
-  name  = "shell"
-  image = "images:debian/13"
+  name    = "shell"
+  image   = "images:debian/13"
+  rollout = { discard = ["/"] }
 }

@@ -24,7 +24,7 @@ var (
 
 // dataLossTitles lists the titles of the warnings about lost data.
 var dataLossTitles = []string{
-	"Data will be restored", "Root disk will be replaced", "The renamed resource starts without data", "The new resource starts without data",
+	"Data will be restored", "The renamed resource starts without data", "The new resource starts without data",
 	"Old copy is deleted", "Node is given up", "Changes to a file are lost", "Data is not copied to the folder", "Data is not copied to the volume",
 	"Volume will start empty", "Volume starts empty", "Data not restored", "Interrupted update", app.GoneTitle, app.DeletedFileTitle,
 }
@@ -43,10 +43,7 @@ func MessageOf(d terraform.Diagnostic) Message {
 func (m Message) IsHeldUpdate() bool { return m.Title == app.HeldTitle || m.Title == app.WaitsTitle }
 
 // IsDataLoss reports whether the message says that data is deleted, overwritten or left behind.
-func (m Message) IsDataLoss() bool {
-	// The provider merges some warnings into another one, as a paragraph that begins with their title.
-	return slices.ContainsFunc(dataLossTitles, func(title string) bool { return m.Title == title || strings.Contains(m.Text, "\n\n"+title+": ") })
-}
+func (m Message) IsDataLoss() bool { return slices.Contains(dataLossTitles, m.Title) }
 
 // IsDowntime reports whether the message describes the downtime of an update.
 func (m Message) IsDowntime() bool {

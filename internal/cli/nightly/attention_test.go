@@ -15,7 +15,6 @@ func TestWhichWarningsOfAnApplyAreReported(t *testing.T) {
 		{`Data not restored (apply of App "web")`, "", true},
 		{`A title of the future (apply of stack "shop")`, "", true},
 		{`Drill passed (apply of stack "shop")`, "", false},
-		{`Instance "nas" will be down for about 3s`, "It stops.\n\nRoot disk will be replaced: it is.", true},
 		{`App "web" will be down for about 3s`, "It stops.", false},
 		{`Volume is gone (stack "shop")`, "", true},
 		{`Update held back (stack "shop")`, "", false},

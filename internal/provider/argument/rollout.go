@@ -105,7 +105,7 @@ func RolloutAttribute(replicas bool) schema.Attribute {
 		"discard": schema.ListAttribute{
 			Optional: true, ElementType: types.StringType,
 			MarkdownDescription: "Paths whose [contents an update may delete](../guides/apps.md#data-outside-volumes), " +
-				"or `/` for the root disk of an imported instance.",
+				"or `/` for the root disk of a system container, a virtual machine or an imported instance.",
 		},
 	}
 	if replicas {

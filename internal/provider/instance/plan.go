@@ -3,12 +3,10 @@ package instance
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/path"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
@@ -16,26 +14,12 @@ import (
 // NewModel implements workload.Kind.
 func (r *Resource) NewModel() workload.Model { return &model{} }
 
-// Check implements workload.Kind. It warns if the root disk will be replaced, and if environment variables have no effect on the services
-// of a virtual machine.
+// Check implements workload.Kind. It warns if environment variables have no effect on the services of a virtual machine.
 func (r *Resource) Check(p *workload.Planning) diag.Diagnostics {
 	var diags diag.Diagnostics
 	a := p.Draft.Want.App
 	if a.VM && len(a.Environment) > 0 && (p.Plan == nil || !p.Plan.Empty()) {
 		diags.AddAttributeWarning(path.Root("environment"), "Environment has no effect on services", fmt.Sprintf("Instance %q: in a virtual machine, environment applies only to `incus exec` and `exec` health checks. Use cloud-init to set variables for services.", a.Name))
-	}
-	if p.ReplacesInstance() {
-		kept := "none"
-		if len(a.Volumes) > 0 {
-			var names []string
-			for _, v := range a.Volumes {
-				names = append(names, v.Name)
-			}
-			kept = strings.Join(names, ", ")
-		}
-		text := fmt.Sprintf("the new instance gets a new root disk from its image. Volumes that are kept: %s. "+
-			"All other data of the old instance is deleted when the new instance is healthy.", kept)
-		p.Warnings = append(p.Warnings, app.Warning{Title: "Root disk will be replaced", Text: text, Kind: app.RoutineNotice})
 	}
 	return diags
 }

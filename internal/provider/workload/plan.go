@@ -82,12 +82,13 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	r.hideSecrets(ctx, p.PriorDraft, p.Draft)
 	replaced := !p.IsNew() && p.Draft.replaces(p.PriorDraft)
 	switch {
-	case replaced && !p.Draft.Want.Rollout.Accepted.Discards("/") && p.hasImportedRootDisk(ctx):
-		resp.Diagnostics.Append(outcome.Refusal("Instance %q was imported, and another name or type would delete its root disk. "+
-			"Restore the previous name and type, or remove the instance from state with `terraform state rm`. "+
-			"To give up the root disk, set rollout = { discard = [\"/\"] }.\n\nNothing was changed.", p.PriorDraft.Want.App.Name))
-		return
 	case replaced:
+		if why := p.whyRootDiskIsKept(ctx); why != "" {
+			resp.Diagnostics.Append(outcome.Refusal("Instance %q %s, and another name or type would delete its root disk. "+
+				"Restore the previous name and type, or remove the instance from state with `terraform state rm`. "+
+				"To give up the root disk, set rollout = { discard = [\"/\"] }.\n\nNothing was changed.", p.PriorDraft.Want.App.Name, why))
+			return
+		}
 		if r.Connection.Known() {
 			r.Connection.Names.RecordSuccessor(p.PriorDraft.Want.App.Name, p.Draft.Want.App.Name)
 		}

@@ -57,11 +57,21 @@ func (t Takeover) madeFrom(reference string, c *connection.Connection) bool {
 	return err == nil && parsed.Fingerprint != "" && strings.HasPrefix(t.Fingerprint, parsed.Fingerprint)
 }
 
-// hasImportedRootDisk reports whether the workload still runs the instance that was imported.
-func (p *Planning) hasImportedRootDisk(ctx context.Context) bool {
-	if p.takeover.Pending || !p.PriorDraft.Want.FixedName || !p.Connection.Known() {
-		return p.takeover.Pending
+// whyRootDiskIsKept returns the reason why a replacement of the resource must not delete its instance, or "".
+func (p *Planning) whyRootDiskIsKept(ctx context.Context) string {
+	if !p.PriorDraft.Want.FixedName || p.Draft.Want.Rollout.Accepted.Discards("/") {
+		return ""
 	}
+	if p.takeover.Pending {
+		return "was imported"
+	}
+	if !p.Connection.Known() {
+		return ""
+	}
+
 	seen, err := p.Connection.Reader.Observe(ctx, p.PriorDraft.Want.App.Name, inventory.App{})
-	return err == nil && slices.ContainsFunc(seen.Instances(), (*inventory.Instance).IsImported) // after an error, the destroy can't begin either
+	if err != nil || seen.First() == nil { // after an error, the destroy can't begin either
+		return ""
+	}
+	return p.Draft.Want.WhyRootDiskIsKept(seen.First())
 }

@@ -102,5 +102,6 @@ func (b *bench) machine(t *testing.T) {
 	}
 	b.Types = types
 	b.desired.FixedName, b.desired.Endpoint = true, nil
+	b.desired.Rollout.Accepted.Discard = []string{"/"}
 	b.desired.App.Name, b.desired.App.Type = "nas", machine.TypeName
 }

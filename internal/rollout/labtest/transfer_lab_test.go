@@ -213,6 +213,7 @@ func TestLabClusterInstanceMovesToAnotherNode(t *testing.T) {
 	c := lab.AttachCluster(t)
 	b := clusterBench(t, c)
 	b.desired.FixedName, b.desired.App.Name, b.desired.App.Type, b.desired.Node = true, "nas", machine.TypeName, "m1"
+	b.desired.Rollout.Accepted.Discard = []string{"/"}
 	if _, err := b.Apply(t.Context(), rollouttest.ToCreate(b.desired)); err != nil {
 		t.Fatal(err)
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// An update deletes the root disk of the old instance. This file refuses the update if that disk may have the user's data: because the instance was
-// imported, or because the software has written to a folder that its image declares as a VOLUME. A stack has a volume for each such folder.
+// An update deletes the root disk of the old instance. This file refuses the update if that disk may have the user's data: anywhere (see
+// plan.DesiredState.WhyRootDiskIsKept), or in a folder that its image declares as a VOLUME. A stack has a volume for each such folder.
 
 // rootDiskProblems returns a refusal for the data that the task would delete. image is nil if the new image's configuration is unknown.
 func (c PlannedChange) rootDiskProblems(ctx context.Context, t plan.Task, image *app.ImageConfig) (all []inventory.Problem) {
@@ -24,10 +24,10 @@ func (c PlannedChange) rootDiskProblems(ctx context.Context, t plan.Task, image 
 	if t.Action != plan.Replace || !isOnServer || c.Want.App.IsService() || c.Want.Rollout.Accepted.Discards("/") {
 		return nil
 	}
-	if old.IsImported() {
-		return []inventory.Problem{inventory.Refusal("%s was imported, and this change would replace it and delete its root disk. "+
-			"Undo the change, or give up the root disk with rollout = { discard = [\"/\"] }. "+
-			"A container's folders are kept if the same change adds them to volumes", old.Name)}
+	if why := c.Want.WhyRootDiskIsKept(old); why != "" {
+		return []inventory.Problem{inventory.Refusal("%s %s, and this change would replace it and delete its root disk. "+
+			"Undo the change, or give up all files outside its volumes with:\n\n  rollout = { discard = [\"/\"] }\n\n"+
+			"A container's folders are kept if the same change adds them to volumes", old.Name, why)}
 	}
 
 	var declared []string

@@ -213,11 +213,12 @@ func (s *Sim) Exclusive() {
 	}
 }
 
-// Machine turns the App into a homelabops_instance, which has a fixed name.
+// Machine turns the App into a homelabops_instance, which has a fixed name. An update may delete its root disk.
 func (s *Sim) Machine() {
 	s.Desired.Replicas.Count = 1
 	s.Desired.Endpoint = nil
 	s.Desired.FixedName = true
+	s.Desired.Rollout.Accepted.Discard = []string{"/"}
 }
 
 // ExclusiveMachine combines Exclusive and Machine.

@@ -95,6 +95,20 @@ func (s DesiredState) instanceName(class app.Class, key string, generation int, 
 	return stable
 }
 
+// WhyRootDiskIsKept returns the reason why an instance's root disk may have the user's data anywhere, or "" if an update may delete that disk. An App
+// and a container image are made to be replaced, but in a system container or a virtual machine, people install programs and keep files.
+func (s DesiredState) WhyRootDiskIsKept(i *inventory.Instance) string {
+	switch {
+	case s.Rollout.Accepted.Discards("/"):
+		return ""
+	case i.IsImported():
+		return "was imported"
+	case s.FixedName && !i.IsContainerImage():
+		return "runs a whole operating system"
+	}
+	return ""
+}
+
 // VolumeName returns the name of one of a replica's volumes.
 func (s DesiredState) VolumeName(key string, v renderer.Volume) string {
 	if v.Existing != "" {

@@ -47,7 +47,7 @@ resource "homelabops_instance" "nas" {
   image   = "web/%[2]s"
   network = "incusbr0"
   volumes = { data = { path = "/data" } }
-  rollout = merge(local.rollout, { allow_downtime = true })
+  rollout = merge(local.rollout, { allow_downtime = true, discard = ["/"] })
 }
 
 output "strategies" { value = [homelabops_app.web.rollout_plan.strategy, homelabops_instance.nas.rollout_plan.strategy] }

@@ -39,7 +39,7 @@ resource "homelabops_instance" "nas" {
 const (
 	probedMachine = `health  = { http = { port = 8080 }, interval = "250ms" }`
 	shortRollout  = `rollout = { min_healthy_time = "1s", healthy_deadline = "25s", settle_time = "1s" }`
-	withDowntime  = `rollout = { min_healthy_time = "1s", healthy_deadline = "25s", settle_time = "1s", allow_downtime = true }`
+	withDowntime  = `rollout = { min_healthy_time = "1s", healthy_deadline = "25s", settle_time = "1s", allow_downtime = true, discard = ["/"] }`
 )
 
 func ofMachine(name string, check knownvalue.Check) plancheck.PlanCheck {

@@ -287,7 +287,7 @@ resource "homelabops_instance" "static" {
   static_ip = "198.18.82.7"
   ports     = ["198.18.82.1:18300:8080"]
   health    = { http = { port = 8080 }, interval = "500ms" }
-  rollout   = { min_healthy_time = "1s", settle_time = "1s", allow_downtime = true }
+  rollout   = { min_healthy_time = "1s", settle_time = "1s", allow_downtime = true, discard = ["/"] }
 }`, version))
 		answers(t, nil, "http://"+local, version)
 		answers(t, nil, "http://198.18.82.1:18300", version)

@@ -46,7 +46,7 @@ resource "homelabops_instance" "nas" {
   image   = %[1]q
   volumes = { data = { path = "/srv", size = "64MiB", retain = false } }
   health  = { http = { port = 8080 }, interval = "500ms" }
-  rollout = { min_healthy_time = "1s", healthy_deadline = "60s", settle_time = "1s", allow_downtime = true }
+  rollout = { min_healthy_time = "1s", healthy_deadline = "60s", settle_time = "1s", allow_downtime = true, discard = ["/"] }
 }
 
 data "homelabops_app" "web" {

@@ -121,6 +121,22 @@ rollout = { discard = ["/"], allow_downtime = true, min_healthy_time = "1s" }`))
 	run.destroy()
 }
 
+func TestLabSystemContainerKeepsItsRootDisk(t *testing.T) {
+	s := newStage(t, "web/1.0.0", "web/1.1.0")
+	run := s.cli()
+	run.apply(s.nas("web/1.0.0"))
+	s.inside("nas", "mkdir -p /srv && echo kept >/srv/file && touch /root/other")
+
+	run.refuses(s.nas("web/1.1.0"), "runs a whole operating system, and this change would replace it and delete its root disk")
+	run.refuses(strings.Replace(s.nas("web/1.0.0"), `name  = "nas"`, `name = "files"`, 1), "another name or type would delete its root disk")
+	run.apply(s.nas("web/1.0.0", `limits = { memory = "256MiB" }`))
+	s.prints("nas", "ls /root/other", "/root/other")
+
+	run.apply(s.nas("web/1.1.0", `volumes = { data = { path = "/srv", retain = false } }`, withDowntime))
+	s.prints("nas", "cat /srv/file", "kept")
+	run.destroy()
+}
+
 func TestLabSecondVolumeOfAClusterIsKept(t *testing.T) {
 	s := newStage(t, "etcd/bookworm", "etcd/trixie")
 	run := s.cli()

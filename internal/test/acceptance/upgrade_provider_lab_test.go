@@ -213,7 +213,7 @@ var interruptedConfigs = map[string]string{
   environment = { STORE_PATH = "/srv", PORT = "8080" }
   volumes     = { data = { path = "/srv", retain = false } }
   health      = { http = { port = 8080 }, interval = "200ms" }
-  rollout     = { min_healthy_time = "200ms", settle_time = "0s", healthy_deadline = "%s", allow_downtime = true }
+  rollout     = { min_healthy_time = "200ms", settle_time = "0s", healthy_deadline = "%s", allow_downtime = true, discard = ["/"] }
 }`,
 }
 

@@ -312,6 +312,15 @@ func Nas(changes ...Values) Values {
 	return config
 }
 
+// Disposable returns the configuration of a homelabops_instance whose root disk an update may delete.
+func Disposable(config Values) Values {
+	rollout := Values{"discard": []any{"/"}}
+	if other, isSet := config["rollout"].(Values); isSet {
+		maps.Copy(rollout, other)
+	}
+	return With(config, "rollout", rollout)
+}
+
 // Probed adds a health check that runs a command.
 var Probed = Values{"health": Values{"exec": Values{"command": []any{"healthy"}}}}
 

@@ -82,7 +82,7 @@ func TestStartThatFailsKeepsTheChangedBackup(t *testing.T) {
 	forEachHolder(t, func(t *testing.T, onNewServer func() *holder) {
 		h := onNewServer()
 		toUSB := BackedUp(h.config, "to", "default/usb")
-		broken := With(With(toUSB, "image", "web/2.0.0-bad"), "rollout", Allowed["rollout"])
+		broken := Disposable(With(With(toUSB, "image", "web/2.0.0-bad"), "rollout", Allowed["rollout"]))
 		if files, isStack := h.config["files"].([]any); isStack {
 			s := &Shop{TestResource: h.TestResource, Folder: strings.TrimSuffix(files[0].(string), "compose.yaml")}
 			s.Write("compose.yaml", ShopFile)

@@ -37,7 +37,7 @@ func newStackHolder(t *testing.T) *holder {
 func holderOf(r *TestResource, config Values, volume string) *holder {
 	data := Values{"data": Values{"path": "/data"}}
 	return &holder{TestResource: r, config: With(config, "volumes", data), volume: volume, withLogs: func() Values {
-		return With(With(config, "rollout", Allowed["rollout"]), "volumes", With(data, "logs", Values{"path": "/logs"}))
+		return With(Disposable(With(config, "rollout", Allowed["rollout"])), "volumes", With(data, "logs", Values{"path": "/logs"}))
 	}}
 }
 

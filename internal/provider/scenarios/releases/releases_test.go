@@ -172,6 +172,9 @@ func TestAppliesThatEarlierReleasesLeftUnfinished(t *testing.T) {
 				} else {
 					config := r.Arguments()
 					config["image"], config["health"] = then, Values{"exec": Values{"command": []any{"healthy"}}}
+					if r.Kind == MachineType {
+						config = Disposable(With(config, "rollout", Allowed["rollout"])) // the upgrade step for a system container
+					}
 					r.MustApply(config)
 					r.MustBeSettled(config)
 					w.Has(w.Incus.Names()[0])

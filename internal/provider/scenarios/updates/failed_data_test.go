@@ -48,7 +48,7 @@ func newExposed(t *testing.T, kind, driver string) exposed {
 		h = exposed{TestResource: s.App(), good: Keeper(Allowed, WithData), instance: "web"}
 		h.bad = With(h.good, "image", "web/2.0.0-bad")
 	case MachineType:
-		h = exposed{TestResource: s.Machine(), good: Nas(WithData, Probed), instance: "nas"}
+		h = exposed{TestResource: s.Machine(), good: Disposable(Nas(WithData, Probed)), instance: "nas"}
 		h.bad = With(h.good, "image", "web/2.0.0-bad")
 	}
 	h.Incus.OnStart = func(incus.Instance) error { time.Sleep(time.Second); return nil }
