@@ -65,7 +65,10 @@ func TestDataInAVolumeFolderThatTheNewImageDropsIsKept(t *testing.T) {
 	r := w.App()
 	r.MustApply(containerApp(Values{"image": "work:db:17", "replicas": 1}))
 	w.Appends(w.Incus.Names()[0], "/old/rows", "one")
-	Says(t, r.Plan(containerApp(Values{"image": "work:db:17.1", "replicas": 1})).Diagnostics, "Change refused", "has data in /old")
+	update := Values{"image": "work:db:17.1", "replicas": 1}
+	Says(t, r.Plan(containerApp(update)).Diagnostics, "Change refused", "has data in /old")
+	r.MustApply(containerApp(update, storing("/old"), Values{"type": "generic-stateless"}))
+	w.Sees(w.Incus.Names()[0], "/old/rows", "one")
 }
 
 func TestImportedInstanceKeepsItsRootDiskAfterAnUpdateInPlace(t *testing.T) {
@@ -156,6 +159,43 @@ func TestUpdateDeletesNoVolumeThatTheClusterDoesNotReplicate(t *testing.T) {
 			if isRefused := strings.Contains(said, `the cluster doesn't replicate volume "second"`); isRefused != c.isRefused {
 				t.Errorf("the plan says: %s", said)
 			}
+		})
+	}
+}
+
+func TestFolderOfASystemContainerMovesToItsNewVolumeOrTheUpdateIsRefused(t *testing.T) {
+	t.Parallel()
+	const file = "/srv/rows"
+	current, volume := incustest.WithExtensions("custom_volume_sftp"), Values{"path": "/srv"}
+	for name, c := range map[string]struct {
+		server    incustest.Option
+		volume    Values
+		written   string
+		discard   []any
+		isRefused bool
+		wants     string
+	}{
+		"a new volume":        {server: current, volume: volume, written: file, wants: "one"},
+		"an existing volume":  {server: current, volume: With(volume, "existing", "other"), written: file, isRefused: true},
+		"Incus 6.0":           {server: incustest.WithExtensions(), volume: volume, written: file, isRefused: true},
+		"Incus 6.0, no files": {server: incustest.WithExtensions(), volume: volume, written: "/root/notes"},
+		"Incus 6.0, given up": {server: incustest.WithExtensions(), volume: volume, written: file, discard: []any{"/srv"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := NewWorld(t, c.server)
+			w.Must(w.Incus.Client(t).CreateStoragePoolVolume(t.Context(), incustest.DefaultPool, incus.StorageVolume{Name: "other", Type: "custom"}))
+			r := w.Machine()
+			r.MustApply(Nas())
+			w.Appends("nas", c.written, "one")
+
+			update := Nas(Values{"volumes": Values{"data": c.volume}}, discarding(append(c.discard, "/")...))
+			if c.isRefused {
+				Says(t, r.Plan(update).Diagnostics, "Change refused", "has files in /srv, such as "+file, `discard = ["/", "/srv"]`)
+				return
+			}
+			r.MustApply(update)
+			w.Sees("nas", file, c.wants)
 		})
 	}
 }

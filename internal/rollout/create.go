@@ -55,8 +55,8 @@ func (r *run) prepareVolumes(ctx context.Context, rep *replica) error {
 		rep.volumes.Owner, rep.volumes.Open = r.containers.ConfiguredUser(rep.want.Spec), true
 		rep.volumes.UID, rep.volumes.GID = r.containers.User(rep.want.Spec)
 	}
-	if r.image.Config != nil {
-		rep.volumes.DeclaredFolders = r.image.Config.Volumes
+	if rep.Current != nil {
+		rep.volumes.DataFolders = r.want.DataFolders(rep.Current, r.image.Config)
 	}
 	return rep.volumes.Provide(ctx)
 }

@@ -73,5 +73,5 @@ func (p *Planning) whyRootDiskIsKept(ctx context.Context) string {
 	if err != nil || seen.First() == nil { // after an error, the destroy can't begin either
 		return ""
 	}
-	return p.Draft.Want.WhyRootDiskIsKept(seen.First())
+	return p.Draft.Want.WhyDataMayBeAnywhere(seen.First())
 }

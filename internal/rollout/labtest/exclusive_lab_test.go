@@ -35,6 +35,7 @@ func TestLabRecreateUpdateKeepsDataAndAddress(t *testing.T) {
 	b := newBench(t, l, 1)
 	b.desired.Endpoint = nil
 	b.desired.Rollout.AllowDowntime = true
+	b.desired.Rollout.Accepted.EarlyClients = true // a system image has no launcher that could hold back the clients of its address
 	b.desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data", Size: "64MiB", Discard: true}}
 	address := l.StaticAddress(7).String()
 	b.desired.App.Devices = map[string]map[string]string{

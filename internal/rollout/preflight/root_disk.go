@@ -2,6 +2,7 @@ package preflight
 
 import (
 	"context"
+	"fmt"
 	"io/fs"
 	"slices"
 
@@ -15,28 +16,27 @@ import (
 )
 
 // An update deletes the root disk of the old instance. This file refuses the update if that disk may have the user's data: anywhere (see
-// plan.DesiredState.WhyRootDiskIsKept), or in a folder that its image declares as a VOLUME. A stack has a volume for each such folder.
+// plan.DesiredState.WhyDataMayBeAnywhere), or in a folder that its image declares as a VOLUME. A stack has a volume for each such folder.
 
 // rootDiskProblems returns a refusal for the data that the task would delete. image is nil if the new image's configuration is unknown.
 func (c PlannedChange) rootDiskProblems(ctx context.Context, t plan.Task, image *app.ImageConfig) (all []inventory.Problem) {
 	old := t.Current
 	isOnServer := c.Seen.Replicas[t.Replica.Key] != nil && c.Seen.Replicas[t.Replica.Key].Active != nil
-	if t.Action != plan.Replace || !isOnServer || c.Want.App.IsService() || c.Want.Rollout.Accepted.Discards("/") {
+	if t.Action != plan.Replace || !isOnServer || c.Want.App.IsService() {
 		return nil
 	}
-	if why := c.Want.WhyRootDiskIsKept(old); why != "" {
+	switch why, isGivenUp := c.Want.WhyDataMayBeAnywhere(old), c.Want.Rollout.Accepted.Discards("/"); {
+	case isGivenUp && why != "":
+		return c.uncopiedFolderProblems(ctx, t)
+	case isGivenUp:
+		return nil
+	case why != "":
 		return []inventory.Problem{inventory.Refusal("%s %s, and this change would replace it and delete its root disk. "+
 			"Undo the change, or give up all files outside its volumes with:\n\n  rollout = { discard = [\"/\"] }\n\n"+
-			"A container's folders are kept if the same change adds them to volumes", old.Name, why)}
+			"To keep a folder, add a volume for it in the same change", old.Name, why)}
 	}
 
-	var declared []string
-	for _, config := range []*app.ImageConfig{image, app.UnpackImageConfig(old.Config[app.KeyImageConfig])} { // a release may drop a VOLUME
-		if config != nil {
-			declared = append(declared, config.Volumes...)
-		}
-	}
-	for _, folder := range slices.Compact(slices.Sorted(slices.Values(declared))) {
+	for _, folder := range c.Want.DataFolders(old, image) {
 		if !volume.IsOnRootDisk(old, folder) || c.mayDelete(folder) || c.movesToVolume(ctx, t, folder) {
 			continue
 		}
@@ -54,6 +54,30 @@ func (c PlannedChange) rootDiskProblems(ctx context.Context, t plan.Task, image 
 	return all
 }
 
+// uncopiedFolderProblems returns a refusal for each folder with files that gets a volume which can't take them over. Someone who adds a volume, and
+// gives up the rest of the root disk, counts on keeping that folder.
+func (c PlannedChange) uncopiedFolderProblems(ctx context.Context, t plan.Task) (all []inventory.Problem) {
+	for _, v := range c.Want.App.Volumes {
+		if !volume.IsOnRootDisk(t.Current, v.Path) || c.mayDelete(v.Path) || c.movesToVolume(ctx, t, v.Path) {
+			continue
+		}
+
+		found, err := c.Incus.UseTarget(anyNode).SearchFolder(ctx, incus.FileTree{Instance: t.Current.Name}, v.Path, func(e incus.Entry) bool {
+			return !e.IsDir() && volume.IsOnRootDisk(t.Current, e.Path)
+		})
+		finding := fmt.Sprintf("%s has files in %s, such as %s", t.Current.Name, v.Path, found)
+		if err != nil {
+			finding = fmt.Sprintf("%s may have files in %s, which could not be searched (%s)", t.Current.Name, v.Path, err)
+		}
+		if found != "" || err != nil {
+			all = append(all, inventory.Refusal("%s. Volume %q can't take them over, because that needs a container, Incus 6.13 or later, and a new, "+
+				"unshared volume. Copy them elsewhere, and put them into the volume after the update. To let the update delete them, set:\n\n"+
+				"  rollout = { discard = [\"/\", %q] }", finding, v.Name, v.Path))
+		}
+	}
+	return all
+}
+
 // mayDelete reports whether the user has given up the contents of a folder, or the App's type doesn't need them.
 func (c PlannedChange) mayDelete(folder string) bool {
 	isWithin := func(at string) bool { return app.PathIsWithin(folder, at) }
@@ -65,6 +89,9 @@ func (c PlannedChange) mayDelete(folder string) bool {
 
 // movesToVolume reports whether the update copies a folder of the old instance into a new volume; see volume.Set.TakeOverFolders.
 func (c PlannedChange) movesToVolume(ctx context.Context, t plan.Task, folder string) bool {
+	if t.Current.VM || !c.Site.Server.HasExtension("custom_volume_sftp") {
+		return false
+	}
 	mounted, _ := c.Want.App.VolumeAt(folder)
 	for _, v := range c.Volumes.OfTask(c.Seen, t, t.Current.Node).Stored() {
 		if v.Want.Name == mounted.Name && !mounted.Shared && mounted.Existing == "" && t.Steps.Has(plan.SuspendOld) {

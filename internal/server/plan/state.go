@@ -95,18 +95,30 @@ func (s DesiredState) instanceName(class app.Class, key string, generation int, 
 	return stable
 }
 
-// WhyRootDiskIsKept returns the reason why an instance's root disk may have the user's data anywhere, or "" if an update may delete that disk. An App
-// and a container image are made to be replaced, but in a system container or a virtual machine, people install programs and keep files.
-func (s DesiredState) WhyRootDiskIsKept(i *inventory.Instance) string {
+// WhyDataMayBeAnywhere returns the reason why any folder of an instance's root disk may have the user's data, or "". An App and a container image are
+// made to be replaced, but in a system container or a virtual machine, people install programs and keep files.
+func (s DesiredState) WhyDataMayBeAnywhere(i *inventory.Instance) string {
 	switch {
-	case s.Rollout.Accepted.Discards("/"):
-		return ""
 	case i.IsImported():
 		return "was imported"
 	case s.FixedName && !i.IsContainerImage():
 		return "runs a whole operating system"
 	}
 	return ""
+}
+
+// DataFolders returns the folders of an old instance that may have the user's data: all of them, or those that its image or the new one declares as a
+// VOLUME. image is nil if the new image's configuration is unknown.
+func (s DesiredState) DataFolders(old *inventory.Instance, image *app.ImageConfig) (all []string) {
+	if s.WhyDataMayBeAnywhere(old) != "" {
+		return []string{"/"}
+	}
+	for _, config := range []*app.ImageConfig{image, app.UnpackImageConfig(old.Config[app.KeyImageConfig])} { // a release may drop a VOLUME
+		if config != nil {
+			all = append(all, config.Volumes...)
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(all)))
 }
 
 // VolumeName returns the name of one of a replica's volumes.

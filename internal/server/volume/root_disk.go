@@ -2,11 +2,13 @@ package volume
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
@@ -29,7 +31,7 @@ func (s *Set) takesOver(v Volume) bool {
 	if old == nil || old.VM || s.store.ofStack || s.JoinsCluster || v.Want.Shared || !IsOnRootDisk(old, v.Want.Path) {
 		return false
 	}
-	return old.IsImported() || slices.ContainsFunc(s.DeclaredFolders, func(folder string) bool { return app.PathsOverlap(folder, v.Want.Path) })
+	return slices.ContainsFunc(s.DataFolders, func(folder string) bool { return app.PathsOverlap(folder, v.Want.Path) })
 }
 
 // TakeOverFolders copies the data from the root disk of the old instance, which must be stopped, into the new volumes that will cover it.
@@ -39,7 +41,8 @@ func (s *Set) TakeOverFolders(ctx context.Context, oldName string) error {
 			continue
 		}
 		s.store.Log(ctx, "copy "+v.Want.Path+" to volume "+v.Name, app.StepLogFields())
-		if err := s.here().FillStoragePoolVolume(ctx, v.Pool, v.Name, oldName, v.Want.Path, v.Want.Owner == "" && v.Want.Mode == ""); err != nil {
+		err := s.here().FillStoragePoolVolume(ctx, v.Pool, v.Name, oldName, v.Want.Path, v.Want.Owner == "" && v.Want.Mode == "")
+		if err != nil && !errors.Is(err, incus.ErrUnsupported) { // on such a server, the plan has checked that the folder is empty or given up
 			return fmt.Errorf("could not move the data in %s to its new volume: %w", v.Want.Path, err)
 		}
 	}

@@ -30,7 +30,7 @@ type Replica struct {
 	Open          bool                // make new root-owned volumes world-writable, because the software may not run as root
 	UID, GID      int                 // own the files that are copied into the volume of a stack
 
-	DeclaredFolders []string // the folders that the image declares as a VOLUME
+	DataFolders []string // the folders of the current instance that may have data; see plan.DesiredState.DataFolders
 }
 
 // Volume is a custom volume of a replica.

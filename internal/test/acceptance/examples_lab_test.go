@@ -112,13 +112,16 @@ func runExamples(t *testing.T, chosen func(file string) bool) {
 	}
 }
 
-var workloadBlock = regexp.MustCompile(`(?ms)^(resource "homelabops_(?:app|instance)" "\w+") \{.*?^\}`)
+var (
+	workloadBlock   = regexp.MustCompile(`(?ms)^(resource "homelabops_(?:app|instance)" "\w+") \{.*?^\}`)
+	discardArgument = regexp.MustCompile(`discard = \[.*?\]`)
+)
 
 // quickRollouts returns an override file that shortens the health gates of a configuration. TestOfficialReadme has the default gates.
 func quickRollouts(config string) (override string) {
 	for _, block := range workloadBlock.FindAllStringSubmatch(config, -1) {
-		override += fmt.Sprintf("%s { rollout = { min_healthy_time = \"1s\", settle_time = \"1s\", allow_downtime = %t } }\n",
-			block[1], strings.Contains(block[0], "allow_downtime = true"))
+		override += fmt.Sprintf("%s { rollout = { min_healthy_time = \"1s\", settle_time = \"1s\", allow_downtime = %t, %s } }\n",
+			block[1], strings.Contains(block[0], "allow_downtime = true"), discardArgument.FindString(block[0]))
 	}
 	return override
 }

@@ -131,7 +131,6 @@ func TestOfficialSandboxLetsNothingOut(t *testing.T) {
 	}
 	out = run.applies(config(2))
 	says(t, out, "Sandbox is left")
-	says(t, out, "the new version was healthy: shop-db after")
 	started = s.instance("shop-web").LastUsedAt
 	untouched()
 

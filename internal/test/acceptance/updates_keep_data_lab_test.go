@@ -121,7 +121,7 @@ rollout = { discard = ["/"], allow_downtime = true, min_healthy_time = "1s" }`))
 	run.destroy()
 }
 
-func TestLabSystemContainerKeepsItsRootDisk(t *testing.T) {
+func TestOfficialSystemContainerKeepsItsRootDisk(t *testing.T) {
 	s := newStage(t, "web/1.0.0", "web/1.1.0")
 	run := s.cli()
 	run.apply(s.nas("web/1.0.0"))
@@ -134,6 +134,19 @@ func TestLabSystemContainerKeepsItsRootDisk(t *testing.T) {
 
 	run.apply(s.nas("web/1.1.0", `volumes = { data = { path = "/srv", retain = false } }`, withDowntime))
 	s.prints("nas", "cat /srv/file", "kept")
+	run.destroy()
+}
+
+func TestLabFolderThatIncus6CannotCopyIsNotLost(t *testing.T) {
+	s := newStage(t, "web/1.0.0")
+	run := s.cli()
+	run.apply(s.nas("web/1.0.0"))
+	s.inside("nas", "mkdir -p /srv && echo kept >/srv/file")
+
+	withVolume := s.nas("web/1.0.0", `volumes = { data = { path = "/srv", retain = false } }`, withDowntime)
+	run.refuses(withVolume, "nas has files in /srv, such as /srv/file")
+	s.inside("nas", "rm /srv/file")
+	run.apply(withVolume)
 	run.destroy()
 }
 
