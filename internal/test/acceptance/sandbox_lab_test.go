@@ -29,7 +29,7 @@ configs:
         try db 'wget -O - http://db:8080/name | grep ^$${HOMELABOPS_APP%-web}-db' &
         try live 'wget -O - http://${LIVE}:8080/name' &
         try mail 'wget -O - http://${MAIL}:25/name' &
-        try server "wget -O - http://$$(awk '/^nameserver/ { print $$2; exit }' /etc/resolv.conf):${PORT}/" &
+        try server "wget -O - http://$$(ip route | sed -n 's|0/24 dev eth0.*|1|p'):${PORT}/" &
         try lan 'wget -O - http://${GATEWAY}:${PORT}/' &
         nslookup $$HOMELABOPS_APP.other.example ${GATEWAY} >/dev/null 2>&1 &
         try hostname 'hostname | grep -x shop-web' &
