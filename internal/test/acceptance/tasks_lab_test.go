@@ -89,11 +89,11 @@ func TestOfficialEverydayTasks(t *testing.T) {
 func (u shellUser) plansNothing() { u.types(0, "homelabops plan -detailed-exitcode", "No changes") }
 
 func (u shellUser) restartsServices() {
-	single := load.Start(u.t.Context(), "http://"+u.gateway()+":39761/release", 2)
+	single := load.StartVisitors(u.t.Context(), nil, "http://"+u.gateway()+":39761/release") // they wait while the only replica restarts
 	pair := load.Start(u.t.Context(), "http://"+u.gateway()+":39762/release", 2)
 	u.types(0, "homelabops restart shop", "stop shop-deaf", "was killed", "Restarted and healthy:", "shop-web")
 	for name, clients := range map[string]load.Result{"web": single.Stop(), "pair": pair.Stop()} {
-		u.t.Logf("%s: %d requests, %d failed", name, clients.Sent, clients.Failed)
+		u.t.Logf("%s: %d requests, %d failed, longest wait %s", name, clients.Sent, clients.Failed, clients.Slowest)
 		if clients.Failed > 0 {
 			u.t.Errorf("the restart of %s has failed requests: %v", name, clients.Errors)
 		}
