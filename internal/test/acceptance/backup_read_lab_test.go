@@ -69,10 +69,10 @@ services: {web: {image: "example/service:1", restart: always, volumes: [data:/da
 	s.prints("shop-web", "cd /data; "+sumsOfFiles, want)
 
 	t.Log("a folder that is damaged in the repository fails the copy")
-	earlier := partOf(t, u.types(0, "homelabops backup shop"), `Backup (\w+) of`)
-	s.inside("shop-web", "touch /data/new /data/inner/new /cache/new") // the next backup shares only the folders further down
-	s.backUp()
-	tree := partOf(t, s.shows(theAgent, "backup restic cat tree "+earlier+":/backup/shop/shop-data"), `"name":"d\\.*?"subtree":"(\w+)"`)
+	// All empty folders share one tree, which is in a pack of the first backup. Removing that pack leaves the other folders of the new backup intact.
+	s.inside("shop-web", "mkdir /data/sub/empty; touch /cache/new")
+	newest := partOf(t, u.types(0, "homelabops backup shop"), `Backup (\w+) of`)
+	tree := partOf(t, s.shows(theAgent, "backup restic cat tree "+newest+":/backup/shop/shop-data/sub"), `"name":"empty".*?"subtree":"(\w+)"`)
 	pack := partOf(t, s.shows(theAgent, "backup restic find --show-pack-id --tree "+tree), `pack (\w{64})`)
 	mustShell(t, "rm "+repository+"/data/*/"+pack)
 	s.inside(theAgent, "rm -f $(find / -xdev -name "+pack+")") // from restic's cache
