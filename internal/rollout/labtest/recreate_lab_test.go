@@ -64,6 +64,7 @@ func newVolumeBench(t *testing.T, of renderer.Renderer, a renderer.App, port int
 			Endpoint: &app.Endpoint{ListenAddress: listen, Ports: []app.Port{{Protocol: "tcp", Listen: 80, Target: port}}},
 			Rollout: plan.Policy{
 				MinHealthyTime: 2 * time.Second, HealthyDeadline: 20 * time.Second, SettleTime: 2 * time.Second, AllowDowntime: true,
+				Accepted: plan.Accepted{EarlyClients: true}, // a system image has no launcher that could hold back the clients of its endpoint
 			},
 			Health: plan.HealthChecks{Interval: 500 * time.Millisecond, Timeout: 2 * time.Second},
 		}},

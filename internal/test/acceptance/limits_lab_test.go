@@ -46,7 +46,7 @@ func TestLabUpstreamsAndLimits(t *testing.T) {
 	plan(1, linked("a", "web/1.0.0", usesB)+linked("b", "web/1.0.0", large+usesA), "upstreams form a cycle")
 	plan(1, linked("a", "web/1.0.0", "")+linked("b", "web/1.0.0", strings.Replace(large, "range(7)", "range(8)", 1)), "Limit exceeded")
 	update := linked("a", "web/1.0.0", "") + linked("b", "web/1.1.0", large+usesA)
-	plan(2, update, "does not restore the data of upstream App a")
-	run.apply(s.provider() + update)
+	plan(1, update, "would not restore the data of upstream App a")
+	run.apply(s.provider() + strings.Replace(update, `app = "a"`, `app = "a", restore = false`, 1))
 	run.destroy()
 }

@@ -106,6 +106,12 @@ func (u *upgrade) withProvider(socket, config string) string {
 
 var imageInConfig = regexp.MustCompile(`"((?:web|notes|agent|alloy-standin|nginx|caddy|haproxy|prometheus|etcd|postgres|galera|k8s-\w+)/[^/"]+)"`)
 
+// upgradeSteps makes the edits that the upgrade guide asks for before the instance nas and the App journal can get a new image.
+var upgradeSteps = strings.NewReplacer(
+	"{ port = 8080 } }\n  rollout     = local.downtime", "{ port = 8080 } }\n  rollout     = merge(local.downtime, { discard = [\"/\"] })",
+	"app = homelabops_app.db.name", "app = homelabops_app.db.name, restore = false",
+)
+
 // TestLabUpgradeFromEarlierReleases deploys each App type with an earlier provider. The present provider must plan no change, and then update
 // and destroy them.
 func TestLabUpgradeFromEarlierReleases(t *testing.T) {
@@ -162,7 +168,7 @@ func TestLabUpgradeFromEarlierReleases(t *testing.T) {
 			}
 
 			u.must(u.now.w.Write("terraform.tfvars", variables+"web = \"web/1.1.0\"\nnotes = \"notes/1.1.0\"\npage = \"new.html\"\n"))
-			u.now.apply("")
+			u.now.apply(u.withProvider(u.Socket(), upgradeSteps.Replace(described)))
 			u.now.settled()
 			u.checkUpdated(withData)
 			u.now.destroy()
