@@ -34,7 +34,7 @@ resource "homelabops_app" "miniflux" {
   type      = "generic-stateless"
   image     = "docker:miniflux/miniflux:%s"
   replicas  = 1
-  upstreams = { db = { app = homelabops_app.db.id } }
+  upstreams = { db = { app = homelabops_app.db.id, restore = false } }
   health    = { http = { port = 8080, path = "/healthcheck" }, interval = "500ms" }
   endpoint  = { listen_address = %q, ports = [{ listen = 80, target = 8080 }] }
   rollout   = { min_healthy_time = "1s", settle_time = "1s", drain_timeout = "5s" }
