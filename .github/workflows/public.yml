@@ -14,7 +14,7 @@ jobs:
     timeout-minutes: 180
     # The test starts its own Incus server, which needs root on Debian, loop devices and cgroups.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init --cgroupns=host
       volumes: ["/dev:/dev", "/var/tmp:/var/tmp", "/lib/modules:/lib/modules:ro"]
     steps:

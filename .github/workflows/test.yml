@@ -31,7 +31,7 @@ jobs:
     timeout-minutes: 60
     # The tests start their own Incus servers, which needs root on Debian, loop devices and cgroups.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init --cgroupns=host
       volumes: ["/dev:/dev", "/var/tmp:/var/tmp", "/lib/modules:/lib/modules:ro"]
     steps:
