@@ -5,6 +5,10 @@ package app
 type Source struct {
 	// Command finds a member to back up: it exits with status 0 in a member that has all acknowledged writes.
 	Command []string `json:"command"`
+	// Environment overrides variables of the instance for Command.
+	Environment map[string]string `json:"environment,omitempty"`
+	// Passes lists texts in the output of Command that count as success, whatever its exit status.
+	Passes []string `json:"passes,omitempty"`
 	// Volume names the volume that holds the data, by its key in the resource's volumes argument.
 	Volume string `json:"volume"`
 	// Logs is the folder of the write-ahead log within that volume, if there is one. One path element may be "*".

@@ -9,7 +9,11 @@ const (
 	KeyCheck  = TagPrefix + "check"  // the health check of an instance that can't run the check itself; see redundancy.Check
 )
 
+// KeyControlPorts is set on the members of a cluster, and says who may reach their control ports; see package controlport.
+const KeyControlPorts = TagPrefix + "control-ports"
+
 // KeyRebuilds is set on an instance that replaces a broken cluster member whose volumes must be kept. It holds the name of the broken member.
+// An instance has its own name there if its volumes must be kept although no instance replaces it.
 const KeyRebuilds = TagPrefix + "rebuilds"
 
 // AnyNode is a special entry in the tag KeyAvoidedNodes, which lists the nodes that were drained when an instance was created. It marks an instance that

@@ -95,22 +95,31 @@ func switchoverCommand(s *serverOptions) *cobra.Command {
 		Use:   "switchover NAME",
 		Short: "Move the primary of a database to another member",
 		Long: `Move the primary of a postgres App, or the leader of an etcd App, to a member
-that has caught up. No committed write is lost, but clients have to reconnect.`,
-		Example:           "  homelabops switchover pg-db\n  homelabops switchover pg-db --to node2",
+that has caught up. No committed write is lost, but clients have to reconnect.
+
+If a postgres App can't elect a primary, --force promotes the standby with the
+latest data. Writes that only other members have are then missing, and stay in
+those members' volumes. --force doesn't change a primary that works.`,
+		Example:           "  homelabops switchover pg-db\n  homelabops switchover pg-db --to node2\n  homelabops switchover pg-db --force",
 		Args:              argsBetween(1, 1),
 		ValidArgsFunction: s.completeNames(1),
 	}
 	to := cmd.Flags().String("to", "", "`NODE` or instance of the new primary (default: any standby that is ready)")
+	force := cmd.Flags().Bool("force", false, "promote a standby if there is no primary, even if it lacks writes")
 	asJSON := jsonFlag(cmd)
 
 	cmd.RunE = s.withServer(func(ctx context.Context, on server, words []string) error {
-		result, err := on.taskRunner(cmd).Switchover(ctx, words[0], *to)
+		result, err := on.taskRunner(cmd).Switchover(ctx, words[0], *to, *force)
 		if err != nil {
 			return err
 		}
 
 		if *asJSON {
-			return printJSON(cmd.OutOrStdout(), map[string]member{"from": memberOf(result.From), "to": memberOf(result.To)})
+			return printJSON(cmd.OutOrStdout(), struct {
+				From member `json:"from,omitzero"`
+				To   member `json:"to"`
+				Loss string `json:"loss,omitempty"`
+			}{memberOf(result.From), memberOf(result.To), result.Loss})
 		}
 		_, err = fmt.Fprintln(cmd.OutOrStdout(), task.SwitchoverText(result))
 		return err

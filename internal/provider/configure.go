@@ -69,7 +69,7 @@ func (p *Provider) connect(ctx context.Context, m model) (*connection.Connection
 	remotes, found := imageRemotes(ctx, m.ImageRemotes, connect.PEM)
 	diags.Append(found...)
 	config := incus.Config{UserAgent: "terraform-provider-homelabops/" + p.options.Version, Transport: p.options.Transport, Logger: logRequest}
-	engine := &rollout.Engine{Types: runnable{p.types}, Clock: p.options.Clock, Log: logRollout, Remotes: remotes}
+	engine := &rollout.Engine{Types: runnable{p.types}, Clock: p.options.Clock, Log: logRollout, Remotes: remotes, TrustsImages: m.TrustImages.ValueBool()}
 	client, invalid := s.Open(config, engine)
 	for _, one := range invalid {
 		if one.Setting == "" {

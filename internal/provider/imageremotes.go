@@ -69,7 +69,7 @@ func imageRemotes(ctx context.Context, configured types.Map, readCertificate fun
 			diags.AddAttributeError(at.AtName("username"), "Invalid image remote", fmt.Sprintf("username and password require protocol = \"oci\", but protocol is %q. Set protocol, or remove username and password.", remote.Protocol))
 		}
 		remote.Certificate, remote.Username, remote.Password = certificate, one.Username.ValueString(), one.Password.ValueString()
-		remote.ServerLogsIn = one.SendLogin.Equal(types.BoolValue(false))
+		remote.ServerLogsIn = remote.Username != "" && !one.SendLogin.ValueBool()
 		all[name] = remote
 	}
 	return all, diags

@@ -34,6 +34,7 @@ type model struct {
 	LockTimeout       types.String `tfsdk:"lock_timeout"`
 	MaxConcurrency    types.Int64  `tfsdk:"max_concurrency"`
 	ImageRemotes      types.Map    `tfsdk:"image_remotes"`
+	TrustImages       types.Bool   `tfsdk:"trust_images"`
 }
 
 type imageRemoteModel struct {
@@ -111,6 +112,11 @@ func (p *Provider) Schema(_ context.Context, _ provider.SchemaRequest, resp *pro
 				MarkdownDescription: "Maximum number of concurrent API requests. Defaults to `16`. Environment variable: `HOMELABOPS_MAX_CONCURRENCY`.",
 				Validators:          []validator.Int64{int64validator.Between(1, maxConcurrency)},
 			},
+			"trust_images": schema.BoolAttribute{
+				Optional: true,
+				MarkdownDescription: "Whether to deploy container images on an Incus that seems to lack a [security fix](../guides/install.md#security-fixes), " +
+					"without which an image can run code as root on the server. Defaults to `false`.",
+			},
 			"image_remotes": schema.MapNestedAttribute{
 				Optional:            true,
 				MarkdownDescription: "Registries and image servers. Each key is a prefix for image names, like `docker` in `docker:nginx`. The built-in keys `images`, `docker`, `ghcr` and `quay` can be overridden.",
@@ -136,15 +142,14 @@ func (p *Provider) Schema(_ context.Context, _ provider.SchemaRequest, resp *pro
 					},
 					"send_login": schema.BoolAttribute{
 						Optional: true,
-						MarkdownDescription: "Whether the Incus server gets `username` and `password`. With `false`, only the provider uses them, " +
-							"and the server needs [its own login](../guides/images.md#log-in-on-the-server). Defaults to `true`.",
+						MarkdownDescription: "Whether the Incus server gets `username` and `password`. Incus shows them in its list of images and in " +
+							"its events, to everyone with access to the project. Defaults to `false`: only the provider uses them, " +
+							"and the server needs [its own login](../guides/images.md#log-in-on-the-server).",
 					},
 					"password": schema.StringAttribute{
 						Optional: true, Sensitive: true,
-						MarkdownDescription: "Password or access token. Incus stores it with each image, " +
-							"where everyone with access to the project can read it. " +
-							"To avoid that, see `send_login`.",
-						Validators: []validator.String{stringvalidator.LengthAtLeast(1), stringvalidator.AlsoRequires(path.MatchRelative().AtParent().AtName("username"))},
+						MarkdownDescription: "Password or access token. The Incus server gets it only with `send_login`.",
+						Validators:          []validator.String{stringvalidator.LengthAtLeast(1), stringvalidator.AlsoRequires(path.MatchRelative().AtParent().AtName("username"))},
 					},
 				}},
 			},

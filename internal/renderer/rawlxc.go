@@ -65,8 +65,13 @@ func emptyVariables(raw string) map[string]string {
 }
 
 // WithConfiguredLXC returns an existing instance's raw.lxc value with the lines from `config` replaced by fromConfig. It keeps the lines that RawLXC has
-// added.
+// added, and those for the control ports.
 func WithConfiguredLXC(value, fromConfig string) string {
+	value, filter := CutPortFilter(value)
+	return WithPortFilter(withConfiguredLines(value, fromConfig), filter)
+}
+
+func withConfiguredLines(value, fromConfig string) string {
 	if added, _, found := strings.Cut(value, configMarker); found {
 		if !strings.Contains(value, ReadOnlyRoot) { // an instance from an earlier release keeps the line that it was started with
 			fromConfig = strings.ReplaceAll(fromConfig, ReadOnlyRoot, readOnlyHook)

@@ -25,6 +25,10 @@ type Source struct {
 	// Command tests whether a member can be backed up: it exits with status 0 if the member has all acknowledged writes. It runs as root, and must not
 	// disturb the cluster.
 	Command []string
+	// Environment overrides variables of the instance for Command.
+	Environment map[string]string
+	// Passes lists texts in the output of Command that count as success, whatever its exit status.
+	Passes []string
 	// Archive is the name of the setting with which the members write to an archive outside the App, or "" if they don't. Two clusters must never write to
 	// the same archive.
 	Archive string

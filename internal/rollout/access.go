@@ -2,9 +2,14 @@ package rollout
 
 import (
 	"context"
+	"maps"
+	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
@@ -24,18 +29,37 @@ func grantAccess(ctx context.Context, r *run) error {
 	}
 
 	upstreams := r.want.App.Named()
-	return retry.WhileTemporary(ctx, r.Clock, func() error {
+	err := retry.WhileTemporary(ctx, r.Clock, func() error {
 		return network.Admit(ctx, r.Incus, r.seen.Project, r.site.Project, r.appName, appNetwork, upstreams, nil) // nil: revoke nothing
 	})
+	if err != nil || !r.plan.Has(plan.Update, plan.Start) { // admitNew admits the new instances
+		return err
+	}
+	return r.updateUpstreamFilters(ctx, r.seen.Project, upstreams, r.want.App)
 }
 
-// revokeAccess removes the firewall rules that let an App reach its former upstreams. before is the App as it was before the change. A failure is
-// only a warning.
-func (e *Engine) revokeAccess(ctx context.Context, before inventory.App, former []string, warn func(title, format string, args ...any)) {
-	// Without a network and without current upstreams, Admit only removes rules.
-	if err := network.Admit(ctx, e.Incus, before.Project, e.reader().Project(), before.Name, "", nil, former); err != nil {
+// revokeAccess lets the App's former upstreams and the named ones admit only those of its instances that exist and use them. before is the App as it
+// was before the change. A failure is only a warning.
+func (e *Engine) revokeAccess(ctx context.Context, before inventory.App, named []string, warn func(title, format string, args ...any)) {
+	if i := before.First(); i != nil && app.StackOf(i.Config) != "" { // the upstreams of a service only set the start order
+		return
+	}
+	upstreams := slices.Concat(named, formerUpstreams(before))
+
+	// Without a network and without current upstreams, Admit only narrows and removes rules.
+	if err := network.Admit(ctx, e.Incus, before.Project, e.reader().Project(), before.Name, "", nil, upstreams); err != nil {
 		warn("Cleanup incomplete", "could not update the firewall of a stack, which may still admit this App's network: %s.", err)
 	}
+	if err := e.updateUpstreamFilters(ctx, before.Project, upstreams, renderer.App{}); err != nil {
+		warn("Cleanup incomplete", "an upstream may still admit the addresses of deleted instances: %s.", err)
+	}
+}
+
+func formerUpstreams(before inventory.App) (names []string) {
+	for _, i := range before.Instances() {
+		names = slices.AppendSeq(names, maps.Values(app.Uses(i.Config)))
+	}
+	return names
 }
 
 // LockNetworks calls write while holding the lock that keeps other applies from changing the project's networks. It implements network.Lock.

@@ -13,16 +13,22 @@ import (
 
 // checkCluster returns an error if the replica's planned change is currently unsafe for the cluster.
 func (r *run) checkCluster(ctx context.Context, rep *replica) (err error) {
+	if r.members.Resumes(rep.Replica.Key) { // the cluster is down, and waits for this replica
+		return nil
+	}
 	if err := r.members.ToleratesNew(ctx, rep.Task); err != nil {
 		return refusedError{err}
 	}
-	rep.hasOwnWrites, err = r.members.MayHaveOwnWrites(ctx, rep.Task)
+	rep.hasOwnWrites, err = r.members.MayHaveOwnWrites(ctx, rep.Current)
 	return err
 }
 
 // rebuildsTag returns the value of app.KeyRebuilds for the new instance of a replica.
-func (rep *replica) rebuildsTag() string {
-	if rep.hasOwnWrites || (rep.Fault != nil && rep.Fault.KeepsVolumes) {
+func (r *run) rebuildsTag(rep *replica) string {
+	switch {
+	case r.members.Resumes(rep.Replica.Key):
+		return rep.next.Name
+	case rep.hasOwnWrites || (rep.Fault != nil && rep.Fault.KeepsVolumes):
 		return rep.Current.Name
 	}
 	return ""
@@ -31,6 +37,9 @@ func (rep *replica) rebuildsTag() string {
 func (r *run) join(ctx context.Context, rep *replica) error {
 	if r.members == nil {
 		return nil
+	}
+	if err := r.admitNew(ctx, rep); err != nil {
+		return err
 	}
 	return r.members.Join(ctx, rep.Replica.Key, &rep.next, rep.deadline)
 }
@@ -47,9 +56,20 @@ func (r *run) deleteOldVolumes(ctx context.Context, rep *replica) error {
 	return r.volumes.DeleteGeneration(ctx, rep.planned.Current)
 }
 
-// form creates a new cluster. Its instances join when all of them have an address.
+// form creates a new cluster.
 func (r *run) form(ctx context.Context) error {
+	if err := r.joinTogether(ctx, func(*replica) bool { return true }); err != nil {
+		return err
+	}
+	return r.forEachReplica(ctx, createParallel, plan.Create, r.takeForward)
+}
+
+// joinTogether creates the instances of the chosen new replicas, and waits until they are healthy. They join when all of them have an address.
+func (r *run) joinTogether(ctx context.Context, isChosen func(*replica) bool) error {
 	err := r.forEachReplica(ctx, createParallel, plan.Create, func(ctx context.Context, rep *replica) error {
+		if !isChosen(rep) {
+			return nil
+		}
 		if err := r.takeBefore(ctx, rep, plan.JoinCluster); err != nil {
 			return err
 		}
@@ -64,14 +84,37 @@ func (r *run) form(ctx context.Context) error {
 	// All instances join at once, regardless of createParallel, because each may wait for the others.
 	joining, all := errgroup.WithContext(ctx)
 	for _, rep := range r.replicas {
-		if rep.Action == plan.Create {
+		if rep.Action == plan.Create && isChosen(rep) {
 			joining.Go(func() error { return r.takeBefore(all, rep, plan.Promote) })
 		}
 	}
-	if err := joining.Wait(); err != nil {
+	return joining.Wait()
+}
+
+// readyCluster does what must precede the steps of the individual members: it gives a cluster that lacks a leader the members that it waits for, and
+// then changes the secrets.
+func (r *run) readyCluster(ctx context.Context) error {
+	if r.members == nil || r.plan.Forming {
+		return nil
+	}
+	resumes := func(rep *replica) bool { return r.members.Resumes(rep.Replica.Key) }
+	if err := r.joinTogether(ctx, resumes); err != nil {
 		return err
 	}
-	return r.forEachReplica(ctx, createParallel, plan.Create, r.takeForward)
+	for _, rep := range r.replicas {
+		if resumes(rep) {
+			if err := r.takeAll(ctx, rep); err != nil {
+				return err
+			}
+		}
+	}
+
+	if err := r.members.ChangeSecrets(ctx); err != nil {
+		f := r.partwayFailure("change the secrets", "", err)
+		f.Advice = "Some of the secrets may already be in effect, and no rollback restores the former ones. Apply again with the new secrets."
+		return f
+	}
+	return nil
 }
 
 // replaceMembers adds and replaces the members of a cluster, one at a time. It stops at the first replica that fails. Only that replica

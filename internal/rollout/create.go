@@ -87,7 +87,7 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 		// Adopt the candidate by tagging it with our run ID. If the run that created it is still active, it sees the new ID and stops.
 		tags := map[string]string{app.KeyRun: r.id, app.KeyFirstRun: c.FirstRun(), app.KeyPending: r.group.rolloutID}
 		tags[launcher.HoldKey] = r.holdTag(rep)
-		tags[app.KeyRebuilds] = cmp.Or(c.Config[app.KeyRebuilds], rep.rebuildsTag())
+		tags[app.KeyRebuilds] = cmp.Or(c.Config[app.KeyRebuilds], r.rebuildsTag(rep))
 		return r.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, tags)
 	}
 	binding, inPlace := rep.want.Spec.InPlace.Binding, rep.want.Spec.InPlace.Files
@@ -214,7 +214,7 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 	c.Tags[app.KeyRejected] = r.rejectedTag(rep)
 	c.Tags[app.KeyPendingReturn] = r.undoPoint
 	c.Tags[app.KeyAvoidedNodes] = r.avoidsTag(rep)
-	c.Tags[app.KeyRebuilds] = rep.rebuildsTag()
+	c.Tags[app.KeyRebuilds] = r.rebuildsTag(rep)
 	c.Tags[launcher.HoldKey] = r.holdTag(rep)
 	if rep.Current == nil && r.want.App.IsService() {
 		c.Tags[app.KeyFirstImage] = r.want.App.Image

@@ -97,6 +97,7 @@ func (e *Engine) destroy(ctx context.Context, name string, prior inventory.App) 
 	err = d.run(ctx)
 	if err == nil {
 		if slices.ContainsFunc(seen.Instances(), func(i *inventory.Instance) bool { return i.Config[app.KeyUses] != "" }) {
+			e.revokeAccess(ctx, seen, nil, d.warn)
 			e.arrangeBoot(ctx, seen, d.warn)
 		}
 		e.images(nil).DeleteUnused(ctx, images)

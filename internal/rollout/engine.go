@@ -35,6 +35,8 @@ type Engine struct {
 	States inventory.States
 	// Remotes are the image servers that an App's image may name.
 	Remotes map[string]plan.ImageRemote
+	// TrustsImages allows container images on a server on which they could become root.
+	TrustsImages bool
 	// Registry reads the configuration of container images. If it is nil, no registry is read.
 	Registry *registry.Client
 	// TokenExpiry is the time at which the server stops accepting the client's token; zero for never.

@@ -39,6 +39,9 @@ func resizeAll(r *run, ctx context.Context) error {
 // forward runs the Forward steps of all replicas of the App: first the updates in place, then the additions and replacements. Afterwards it opens
 // the published ports and points the endpoint, the App's stable address, at a running instance.
 func (r *run) forward(ctx context.Context) error {
+	if err := r.readyCluster(ctx); err != nil {
+		return err
+	}
 	for _, rep := range r.replicas {
 		if rep.staysInPlace() {
 			if err := r.takeForward(ctx, rep); err != nil {

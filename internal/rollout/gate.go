@@ -41,6 +41,9 @@ func (r *run) awaitHealthy(ctx context.Context, rep *replica) error {
 	if rep.stage >= healthy {
 		return nil
 	}
+	if err := r.admitNew(ctx, rep); err != nil {
+		return err
+	}
 	if err := r.Clock.Sleep(ctx, retry.FirstCheckDelay); err != nil {
 		return retry.ExplainCancel(err)
 	}

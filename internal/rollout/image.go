@@ -19,7 +19,7 @@ import (
 func (e *Engine) images(architectures []string) image.Finder {
 	return image.Finder{
 		Incus: e.Incus, Registry: e.Registry, Remotes: e.Remotes, Project: e.reader().Project(), Architectures: architectures, Log: e.log,
-		Kept: e.kept, Clock: e.Clock,
+		Kept: e.kept, Clock: e.Clock, TrustsImages: e.TrustsImages,
 		Needed: func(ctx context.Context) (map[string]bool, error) { return e.PointStore().NeededImages(ctx) },
 	}
 }
@@ -110,7 +110,8 @@ func checkImage(ctx context.Context, r *run) (err error) {
 		return r.unchangedFailure(inventory.ErrRefused, "start the rollout", problems[n].Err)
 	}
 	request := container.Inputs{Site: r.site, App: r.want.App, Plan: r.plan, Image: found, ApplyID: r.id, WithoutLog: r.WithoutLogs}
-	request.HasClients = r.want.HasClients() || r.want.App.Config[app.KeyMonitor] != "" // it reports the firewall; see package nftables
+	reportsFirewall := r.want.App.IsService() || r.want.App.Config[app.KeyMonitor] != "" // a stack's isolation depends on it; see package nftables
+	request.HasClients = r.want.HasClients() || reportsFirewall
 	r.containers, err = container.Prepare(ctx, r.Incus, r.instances, request)
 	if errors.Is(err, inventory.ErrRefused) {
 		return r.unchangedFailure(ErrUnfitImage, "use its image", err)

@@ -2,33 +2,21 @@ package rollout
 
 import (
 	"context"
-	"maps"
-	"slices"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/boot"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // arrangeBoot updates the order in which the server starts and stops an App and the Apps connected to it, so that upstreams (the Apps that others
-// depend on) start first. It also revokes the App's access to upstreams that it no longer uses.
+// depend on) start first.
 //
 // before is the App as it was before the change. A failure is only a warning, because the running Apps are not affected.
 func (e *Engine) arrangeBoot(ctx context.Context, before inventory.App, warn func(title, format string, args ...any)) {
 	ctx, stop := retry.Detached(ctx, retry.FollowersTimeout)
 	defer stop()
 
-	var formerUpstreams []string
-	for _, i := range before.Instances() {
-		formerUpstreams = slices.AppendSeq(formerUpstreams, maps.Values(app.Uses(i.Config)))
-	}
-	// Revoke only for a standalone App, which has no owner. A stack's service has no access to revoke, because its upstreams only set the start order.
-	if i := before.First(); i == nil || app.StackOf(i.Config) == "" {
-		e.revokeAccess(ctx, before, formerUpstreams, warn)
-	}
-
-	err := retry.WhileTemporary(ctx, e.Clock, func() error { return boot.UpdateOrder(ctx, e.Incus, before.Name, formerUpstreams) })
+	err := retry.WhileTemporary(ctx, e.Clock, func() error { return boot.UpdateOrder(ctx, e.Incus, before.Name, formerUpstreams(before)) })
 	if err != nil {
 		warn("Start order not updated", "%s. When the server boots, Apps may start before their upstreams. "+
 			"The next apply that changes the App retries this.", err)

@@ -10,6 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // This file has the preparation of one App, which every rollout runs before it changes any instance.
@@ -79,13 +80,15 @@ func (r *run) prepare(ctx context.Context) error {
 }
 
 // findClusterData is for an App whose replicas form a cluster, such as PostgreSQL. It finds the existing volumes with which a new cluster starts: those of
-// a restore point, or those left by an earlier cluster of the App.
+// a restore point, those left by an earlier cluster of the App, or those of the deleted members for which a cluster without a leader waits.
 func (r *run) findClusterData(ctx context.Context) error {
 	switch {
 	case r.plan.ReplacesCluster(): // a new cluster replaces the current one, on the data of a restore point
 		return r.findVolumesToClone(ctx)
 	case r.plan.Forming: // no instance is in service, so the new instances form the cluster
 		return r.volumes.Adopt(ctx)
+	case r.plan.Order == plan.Members:
+		return r.members.AdoptIfLeaderless(ctx)
 	}
 	return nil
 }

@@ -39,6 +39,7 @@ type replica struct {
 	spot         plan.Placement
 	next         health.Monitored // the new instance
 	volumes      *volume.Set
+	admittedAs   string        // the name under which admitNew has admitted the new instance
 	hasOwnWrites bool          // the old member may have the only copy of some writes
 	log          logs.Volume   // of the new instance
 	point        restore.Point // with the data of the old instance

@@ -118,6 +118,7 @@ func (r *run) finish(ctx context.Context, result *Result, outcome error) {
 	if len(r.replicas) > 0 {
 		result.PageResults = r.replicas[0].next.PageResults
 	}
+	r.tightenAccess(ctx, outcome)
 	after, lost := r.readBack(ctx)
 	r.deleteImages(ctx, result.App, after)
 	switch {

@@ -14,7 +14,8 @@ import (
 
 // SwitchoverResult is the result of Switchover: the previous and the current leader. They are equal if the requested member was already the leader.
 type SwitchoverResult struct {
-	From, To renderer.Peer
+	From, To renderer.Peer // From is the zero value after a forced promotion
+	Loss     string        // after a forced promotion, says which writes the new leader may lack
 }
 
 // Switchover transfers the leader role in a cluster to another member. to is the name of that member's instance or node. If it is empty, any healthy
@@ -39,6 +40,29 @@ func (e *Engine) Switchover(ctx context.Context, want plan.Request, to string) (
 		if err != nil {
 			advice := fmt.Sprintf("`homelabops status %s` shows the present roles.", r.appName)
 			return &Failure{Kind: err, App: r.appName, Doing: doing, Cause: err, Advice: advice}
+		}
+		return nil
+	})
+	return result, err
+}
+
+// ForcePromotion gives a leader to a cluster that can't elect one, even if that member lacks writes. It changes no leader that works. The arguments and
+// errors are those of Switchover.
+func (e *Engine) ForcePromotion(ctx context.Context, want plan.Request, to string) (result SwitchoverResult, err error) {
+	const doing = "promote a standby"
+	err = e.withDeployed(ctx, want, doing, func(ctx context.Context, r *run) error {
+		if r.members == nil {
+			return unchanged(nil, r.appName, doing, errors.New("it has no standbys"))
+		}
+		r.log(ctx, doing, app.StepLogFields())
+		elected, err := r.members.ForceElection(ctx, to)
+		if err != nil {
+			advice := fmt.Sprintf("`homelabops status %s` shows the present roles.", r.appName)
+			return &Failure{Kind: err, App: r.appName, Doing: doing, Cause: err, Advice: advice}
+		}
+		result = SwitchoverResult{To: elected.Leader, Loss: elected.Loss}
+		if elected.WasSet {
+			result.From = elected.Leader
 		}
 		return nil
 	})

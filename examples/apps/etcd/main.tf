@@ -10,7 +10,7 @@ provider "homelabops" {}
 
 variable "image" {
   description = "Image with etcd."
-  default     = "quay.io/coreos/etcd:v3.5.16"
+  default     = "quay.io/coreos/etcd:v3.7.5"
 }
 
 resource "homelabops_app" "dcs" {

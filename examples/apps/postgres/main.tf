@@ -25,7 +25,7 @@ variable "passwords" {
 resource "homelabops_app" "dcs" {
   name     = "dcs"
   type     = "etcd"
-  image    = "quay.io/coreos/etcd:v3.5.16"
+  image    = "quay.io/coreos/etcd:v3.7.5"
   replicas = 1 # use 3 to tolerate the loss of one
 }
 

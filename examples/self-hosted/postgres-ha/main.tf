@@ -52,7 +52,7 @@ resource "homelabops_app" "postgres" {
 resource "homelabops_app" "etcd" {
   name     = "pg-etcd"
   type     = "etcd"
-  image    = "quay.io/coreos/etcd:v3.5.17"
+  image    = "quay.io/coreos/etcd:v3.7.5"
   replicas = 3
 
   params = { auto_compaction = "1h" }

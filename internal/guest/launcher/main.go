@@ -8,6 +8,7 @@
 //   - the network helper, a background process for Compose's network_mode (network_helper.go)
 //   - the toolbox, a temporary container in which the provider works on files (toolbox.go)
 //   - the NAT cleaner, which runs on the Incus server itself and looks after published ports (natcleaner.go, serverrules.go)
+//   - the port filter, which closes the control ports of a cluster member (portfilter.go)
 //
 // The imported package launcher (internal/app/launcher) defines the settings and subcommands that this command shares with the provider.
 package main
@@ -70,6 +71,8 @@ func run(arguments []string) error {
 	switch {
 	case len(arguments) == 3 && strings.HasPrefix(path.Base(os.Args[0]), launcher.NATCleaner):
 		return runNATCleaner(arguments[0], arguments[1], arguments[2])
+	case len(arguments) > 0 && strings.HasPrefix(path.Base(os.Args[0]), launcher.PortFilter):
+		return filterPorts(arguments)
 	case len(arguments) > 1 && os.Getpid() == 1 && (arguments[0] == initCommand || arguments[0] == daemonInitCommand):
 		return runAsInit(arguments[1:], arguments[0] == daemonInitCommand)
 	case len(arguments) > 0 && arguments[0] == launcher.Logs:

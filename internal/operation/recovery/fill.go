@@ -81,7 +81,11 @@ func (j *Job) fillThroughAgent(ctx context.Context, name string, opened *openedB
 		// The agent's command "fill" restores the named folders of the backup into target.
 		omitted, err := agent.Run(ctx, append([]string{"fill", opened.snapshot.ID, opened.snapshot.Owner, target}, slices.Sorted(maps.Keys(volumes))...)...)
 		j.warnOmittedMetadata(opened, omitted)
-		return checkResult(err)
+		isCopy := opened.snapshot.Owner != j.owner()
+		if err = checkResult(err); err != nil || !isCopy {
+			return err
+		}
+		return j.quietCopies(ctx, all)
 	})
 }
 

@@ -39,6 +39,7 @@ type storedInstance struct {
 	IPv4        string                       `json:"ipv4,omitempty"`
 	IPv6        string                       `json:"ipv6,omitempty"`
 	Unaddressed bool                         `json:"unaddressed,omitempty"`
+	Unguarded   bool                         `json:"unguarded,omitempty"`
 	Suspended   bool                         `json:"suspended,omitempty"`
 	Mounts      map[string]storedMount       `json:"mounts,omitempty"`
 	Devices     map[string]map[string]string `json:"devices,omitempty"`
@@ -130,7 +131,8 @@ func toStoredInstance(i *inventory.Instance) *storedInstance {
 		Name: i.Name, Node: i.Node, Tags: storedTags(i.Tags), IPv4: i.IPv4, IPv6: i.IPv6,
 		Running: i.Running(), Frozen: i.Frozen(), Unreachable: i.Unreachable(),
 		Suspended: i.Suspended, Devices: i.Devices, Defaults: i.Defaults, Drift: i.Drift, Added: i.Added, Stale: i.Stale, Unaddressed: i.Unaddressed,
-		Mounts: convertMap(i.Mounts, func(m inventory.Mount) storedMount { return storedMount(m) }), Restarted: restartsIfCrashing(i), Halted: i.Halted,
+		Unguarded: i.Unguarded,
+		Mounts:    convertMap(i.Mounts, func(m inventory.Mount) storedMount { return storedMount(m) }), Restarted: restartsIfCrashing(i), Halted: i.Halted,
 		Interrupted: i.Interrupted, Sick: i.Sick, HeedsFence: i.HeedsFence, Avoids: i.Avoids,
 		Watched: i.Watched, Fault: i.Fault,
 	}
@@ -152,7 +154,8 @@ func fromStoredInstance(i *storedInstance) *inventory.Instance {
 	return &inventory.Instance{
 		Name: i.Name, Node: i.Node, Tags: app.Tags(i.Tags), State: i.state(), IPv4: i.IPv4, IPv6: i.IPv6,
 		Suspended: i.Suspended, Devices: i.Devices, Defaults: i.Defaults, Drift: i.Drift, Added: i.Added, Stale: i.Stale, Unaddressed: i.Unaddressed,
-		Mounts: convertMap(i.Mounts, func(m storedMount) inventory.Mount { return inventory.Mount(m) }), Halted: i.Halted,
+		Unguarded: i.Unguarded,
+		Mounts:    convertMap(i.Mounts, func(m storedMount) inventory.Mount { return inventory.Mount(m) }), Halted: i.Halted,
 		Restarted: i.Restarted, Crashing: i.Restarted != nil, Interrupted: i.Interrupted, Sick: i.Sick, HeedsFence: i.HeedsFence, Avoids: i.Avoids,
 		Watched: i.Watched, Fault: i.Fault,
 	}

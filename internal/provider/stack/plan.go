@@ -319,7 +319,7 @@ func unreadableImageAdvice(errs ...error) string {
 		return image.LimitAdvice
 	case errors.Is(err, registry.ErrLogin):
 		return need + "Check the name. If the image is private, set `username` and `password` in `image_remotes` of the provider, " +
-			"even if the Incus server has its own login. To keep them from the server, add send_login = false."
+			"even if the Incus server has its own login."
 	case errors.Is(err, registry.ErrUnreachable):
 		return need + "The computer that runs Terraform has to reach the registry. Check its network, HTTPS_PROXY, and `image_remotes` of the provider."
 	}

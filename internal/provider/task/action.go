@@ -139,14 +139,15 @@ func newBackupAction() action.Action {
 func newSwitchoverAction() action.Action {
 	run := func(ctx context.Context, r Runner, config tfsdk.Config, _ *diag.Diagnostics) ([]string, error) {
 		var m struct {
-			Name string       `tfsdk:"name"`
-			To   types.String `tfsdk:"to"`
+			Name  string       `tfsdk:"name"`
+			To    types.String `tfsdk:"to"`
+			Force types.Bool   `tfsdk:"force"`
 		}
 		if err := readConfig(ctx, config, &m); err != nil {
 			return nil, err
 		}
 
-		result, err := r.Switchover(ctx, m.Name, m.To.ValueString())
+		result, err := r.Switchover(ctx, m.Name, m.To.ValueString(), m.Force.ValueBool())
 		if err != nil {
 			return nil, err
 		}
@@ -158,6 +159,11 @@ func newSwitchoverAction() action.Action {
 		Attributes: map[string]schema.Attribute{
 			"name": schema.StringAttribute{Required: true, MarkdownDescription: "Name of the App."},
 			"to":   schema.StringAttribute{Optional: true, MarkdownDescription: "Node or instance of the new primary. Defaults to any standby that is ready."},
+			"force": schema.BoolAttribute{
+				Optional: true,
+				MarkdownDescription: "Whether to promote the standby with the latest data if a `postgres` App can't elect a primary. Writes that " +
+					"only other members have are then missing, and stay in those members' volumes. A primary that works is not changed.",
+			},
 		},
 	}}
 }

@@ -65,7 +65,7 @@ func (t target) checkServices(chosen []string) error {
 
 // Switchover moves the primary of a postgres App, or the leader of an etcd App, to another replica. to names that replica's node or instance. If to
 // is empty, any standby that is ready may be chosen.
-func (r Runner) Switchover(ctx context.Context, name, to string) (result rollout.SwitchoverResult, err error) {
+func (r Runner) Switchover(ctx context.Context, name, to string, force bool) (result rollout.SwitchoverResult, err error) {
 	t, err := r.readTarget(ctx, name)
 	if err != nil {
 		return result, err
@@ -75,7 +75,11 @@ func (r Runner) Switchover(ctx context.Context, name, to string) (result rollout
 	}
 
 	err = r.withLockedApp(ctx, t, func(ctx context.Context, e *rollout.Engine, want plan.Request) (err error) {
-		result, err = e.Switchover(ctx, want, to)
+		switchOver := e.Switchover
+		if force {
+			switchOver = e.ForcePromotion
+		}
+		result, err = switchOver(ctx, want, to)
 		return err
 	})
 	return result, err
@@ -129,6 +133,9 @@ func RestartText(result rollout.RestartResult) string {
 func SwitchoverText(result rollout.SwitchoverResult) string {
 	if result.From.Instance == result.To.Instance {
 		return fmt.Sprintf("The primary already is %s.", result.To.Place())
+	}
+	if result.From.Instance == "" {
+		return strings.TrimSpace(fmt.Sprintf("The primary is now %s. %s", result.To.Place(), result.Loss))
 	}
 	return fmt.Sprintf("The primary is now %s, instead of %s.", result.To.Place(), result.From.Place())
 }

@@ -18,6 +18,9 @@ type response struct {
 	body   string
 }
 
+// text returns the body for an error message.
+func (r response) text() string { return output(incus.ExecResult{Stdout: []byte(r.body)}) }
+
 var errNoResponse = errors.New("no response")
 
 var errNoTool = errors.New("the image has neither curl nor nc nor bash to send the reload request: add one of them")
@@ -29,12 +32,12 @@ const postTimeout = "30"
 // have neither curl nor nc.
 const bashRequest = `exec 3<>"/dev/tcp/$1/$2" && cat >&3 && exec cat <&3`
 
-// post sends a POST request to 127.0.0.1 inside the instance, trying curl, nc and bash in that order. It repeats the
+// request sends a request to 127.0.0.1 inside the instance, trying curl, nc and bash in that order. It repeats the
 // request if the outcome is unknown, since a second reload is harmless.
-func (s swap) post(ctx context.Context, port int, path string) (response, error) {
-	raw := fmt.Sprintf("POST %s HTTP/1.0\r\nHost: 127.0.0.1:%d\r\nContent-Length: 0\r\nConnection: close\r\n\r\n", path, port)
+func (s swap) request(ctx context.Context, method string, port int, path string) (response, error) {
+	raw := fmt.Sprintf("%s %s HTTP/1.0\r\nHost: 127.0.0.1:%d\r\nContent-Length: 0\r\nConnection: close\r\n\r\n", method, path, port)
 	curl := []string{
-		"curl", "-q", "-g", "-sS", "-i", "--http1.0", "-X", "POST", "--noproxy", "*", "--max-time", postTimeout, fmt.Sprintf("http://127.0.0.1:%d%s", port, path),
+		"curl", "-q", "-g", "-sS", "-i", "--http1.0", "-X", method, "--noproxy", "*", "--max-time", postTimeout, fmt.Sprintf("http://127.0.0.1:%d%s", port, path),
 	}
 	address := []string{"127.0.0.1", strconv.Itoa(port)}
 	for _, tool := range []struct {
@@ -81,5 +84,5 @@ func parseResponse(raw []byte) (response, bool) {
 		return response{}, false
 	}
 	_, body, _ := strings.Cut(string(raw), "\r\n\r\n")
-	return response{status, output(incus.ExecResult{Stdout: []byte(body)})}, true
+	return response{status, body}, true
 }

@@ -10,11 +10,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// Web is a program that reloads its configuration on a POST request and reports errors in the response.
+// Web is a program that reports over HTTP whether it has reloaded its configuration.
 type Web struct {
 	Program string
 	Port    int
-	Path    string // endpoint for reloads, such as "/-/reload"
+	Path    string // endpoint for reloads, such as "/-/reload", which reports errors in its response
+	// Metric is set instead of Path for a program that reloads on SIGHUP. It is the common prefix of two metrics at /metrics, whose names end in
+	// "_successful" and "_success_timestamp_seconds".
+	Metric string
 	// Check is optional. It returns a command that exits with 0 if the configuration at path is valid. The command runs
 	// before the new file is moved into place, and is skipped if the image doesn't have it.
 	Check func(path string) []string
@@ -22,11 +25,17 @@ type Web struct {
 	Pause func(ctx context.Context) error
 }
 
+var errNoShell = errors.New("a reload needs a shell, which the image lacks. Use an image that has one, such as a tag without -distroless. " +
+	"Or add any variable to environment, so that the change replaces the instance")
+
 // Reload makes a running program use a new configuration file. Only the running program can fully validate the file, so
 // the file is moved into place first. If the program rejects it, the old file is restored and loaded again. Reload is
 // safe to repeat after a crash.
 func (w Web) Reload(ctx context.Context, machine renderer.Machine, instance string, config renderer.File) error {
 	s := newSwap(w.Program, machine, instance, config)
+	if err := s.sh(ctx, ":"); errors.Is(err, incus.ErrCommandNotFound) {
+		return s.fail(errNoShell)
+	}
 	if err := s.push(ctx); err != nil {
 		return s.fail(err)
 	}
@@ -64,10 +73,7 @@ func (w Web) rollBack(ctx context.Context, s swap, cause error) error {
 func (w Web) ask(ctx context.Context, s swap) error {
 	var unanswered error
 	for range attempts {
-		got, err := s.post(ctx, w.Port, w.Path)
-		if err == nil {
-			return w.checkResponse(got)
-		}
+		err := w.askOnce(ctx, s)
 		if !errors.Is(err, errNoResponse) {
 			return err
 		}
@@ -79,6 +85,17 @@ func (w Web) ask(ctx context.Context, s swap) error {
 	return fmt.Errorf("%w: %w", ErrNotTaken, unanswered)
 }
 
+func (w Web) askOnce(ctx context.Context, s swap) error {
+	if w.Metric != "" {
+		return w.signal(ctx, s)
+	}
+	got, err := s.request(ctx, http.MethodPost, w.Port, w.Path)
+	if err != nil {
+		return err
+	}
+	return w.checkResponse(got)
+}
+
 // checkResponse returns nil if the reload succeeded, ErrRefused if the program rejected its configuration, and
 // otherwise ErrNotTaken.
 func (w Web) checkResponse(got response) error {
@@ -86,7 +103,7 @@ func (w Web) checkResponse(got response) error {
 	case got.status >= 200 && got.status < 300:
 		return nil
 	case got.status == http.StatusBadRequest || got.status >= 500:
-		return fmt.Errorf("%w: %s", ErrRefused, got.body)
+		return fmt.Errorf("%w: %s", ErrRefused, got.text())
 	}
-	return fmt.Errorf("%w: POST %s on port %d returned %d: %s", ErrNotTaken, w.Path, w.Port, got.status, got.body)
+	return fmt.Errorf("%w: POST %s on port %d returned %d: %s", ErrNotTaken, w.Path, w.Port, got.status, got.text())
 }

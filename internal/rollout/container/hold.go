@@ -34,7 +34,7 @@ func HasOutdatedLauncher(config map[string]string) bool {
 	return settings.HasWatcher && !settings.HeedsHold
 }
 
-// verifiedCopy matches the size and the digest in natCleanerScript.
+// verifiedCopy matches the size and the digest in the hook of the NAT cleaner.
 var verifiedCopy = regexp.MustCompile(`head -c \d+ (.*?)"[0-9a-f]{64} `)
 
 // CurrentLauncher returns the file and the configuration that give a stopped instance the launcher of this release, which reads the settings of all
@@ -45,6 +45,8 @@ func CurrentLauncher(i *incus.Instance) (renderer.File, map[string]string) {
 	settings.HeedsHold = true
 
 	verification := fmt.Sprintf(`head -c %d ${1}"%x `, len(program), sha256.Sum256([]byte(program)))
-	config := map[string]string{launcher.Key: settings.Text(), renderer.RawLXCKey: verifiedCopy.ReplaceAllString(i.Config[renderer.RawLXCKey], verification)}
+	lines, filter := renderer.CutPortFilter(i.Config[renderer.RawLXCKey]) // the filter has a program of its own
+	lines = verifiedCopy.ReplaceAllString(lines, verification)
+	config := map[string]string{launcher.Key: settings.Text(), renderer.RawLXCKey: renderer.WithPortFilter(lines, filter)}
 	return renderer.File{Path: launcher.Path, Content: program, Mode: 0o755}, config
 }

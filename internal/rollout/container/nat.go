@@ -1,9 +1,6 @@
 package container
 
 import (
-	"crypto/sha256"
-	"fmt"
-	"strconv"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
@@ -16,30 +13,9 @@ import (
 // stale connection tracking entries for the container's ports. During an update, the provider can also ask it to drop the server's rejections of new
 // connections for a while (launcher.Wait). Clients then wait and retry, instead of failing with "connection refused".
 
-// natCleanerScript is the shell script of the hook. natLines fills in the launcher's SIZE and DIGEST. The script also works with BusyBox.
-//
-// The container can modify its launcher file, so the script runs only a private copy whose digest it has verified. It opens the file before the
-// container runs, because the container could replace the file with a symbolic link.
-//
-// The copy goes into the storage pool's folder, because other folders are often mounted noexec. On ZFS and LVM, that folder is on the system disk. If it
-// is noexec too, the copy goes next to the container's root folder, where it keeps the container's disk busy a moment longer. To detect noexec, the
-// script executes the still empty copy, because BusyBox's `test -x` ignores noexec.
-const natCleanerScript = `PATH=` + renderer.ServerPath + `;
-	root=${LXC_ROOTFS_PATH#dir:};
-	file=$root` + launcher.Path + `;
-	run() {
-		for folder in "${root%/containers/*}" "${root%/*}"; do
-			copy=$(mktemp "$folder/` + launcher.NATCleaner + `.XXXXXX") && chmod 700 "$copy" || return;
-			"$copy" 2>/dev/null && break;
-			rm "$copy";
-		done;
-		head -c SIZE <&3 >"$copy" && echo "DIGEST *$copy" | sha256sum -c >/dev/null && chmod 500 "$copy" && env -i PATH=$PATH "$copy" ` +
-	cleanerArguments + " " + nftables.LogFolder + `;
-		rm -f "$copy";
-	};
-	[ -f "$file" ] && [ ! -h "$file" ] || exit 0;
-	exec 3<"$file" </dev/null >/dev/null 2>&1;
-	(said=$(run 2>&1); [ -z "$said" ] || printf "could not clean the NAT of the server, or make clients wait: %s\n" "$said" >>"$LXC_CONSOLE_LOGPATH") &`
+// runNATCleaner ends the script of the hook. It starts the cleaner in the background.
+const runNATCleaner = `(said=$(run 2>&1); [ -z "$said" ] || ` +
+	`printf "could not clean the NAT of the server, or make clients wait: %s\n" "$said" >>"$LXC_CONSOLE_LOGPATH") &`
 
 // cleanerArguments are the PID of the container's first process and Incus's folder for the container. Provider releases up to 5d182c05 pass only the
 // PID, so CanHoldClients uses this text to recognize the newer hook.
@@ -64,7 +40,6 @@ func (s *Setup) natLines() []string {
 	if !s.HasClients {
 		return nil
 	}
-
-	values := strings.NewReplacer("SIZE", strconv.Itoa(len(s.launcherBinary)), "DIGEST", fmt.Sprintf("%x", sha256.Sum256([]byte(s.launcherBinary))))
-	return []string{lxc.StartHook(values.Replace(natCleanerScript))}
+	cleaner := lxc.Program{Path: launcher.Path, Content: s.launcherBinary, Name: launcher.NATCleaner, Search: renderer.ServerPath}
+	return []string{lxc.StartHook(cleaner.DefineRun(cleanerArguments+" "+nftables.LogFolder) + runNATCleaner)}
 }

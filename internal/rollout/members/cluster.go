@@ -51,6 +51,7 @@ type Cluster struct {
 	// LastKnown returns the apply's latest view of the App. It fills in the instances on offline nodes, for which the server reports only the names.
 	LastKnown func() inventory.App
 
+	resuming       []string  // the replicas that start on the volumes of their deleted instances; see AdoptIfLeaderless
 	hadDownMembers bool      // members were down when Recover was called
 	bootstrapOnce  sync.Once // lets only the first joining instance start a new cluster
 	bootstrapErr   error
@@ -148,21 +149,20 @@ func (m *Cluster) ToleratesNew(ctx context.Context, t plan.Task) error {
 	return m.Tolerates(ctx, t.Replica.Key, name, change)
 }
 
-// MayHaveOwnWrites reports whether the running instance that a task replaces may hold the only copy of some writes, like a former primary that is cut
-// off from the cluster. It inspects the cluster again, because the plan may be out of date.
-func (m *Cluster) MayHaveOwnWrites(ctx context.Context, t plan.Task) (bool, error) {
+// MayHaveOwnWrites reports whether the volumes of an instance may hold the only copy of some writes, like those of a former primary that is stopped or
+// cut off from the cluster. Only a member that replicates right now, or that the App type vouches for, is known to have none.
+func (m *Cluster) MayHaveOwnWrites(ctx context.Context, i *inventory.Instance) (bool, error) {
 	inspector, isInspector := m.Type.(renderer.Inspector)
-	if !isInspector || t.Current == nil || !t.Current.Running() || len(t.Current.Mounts) == 0 {
+	if !isInspector || i == nil || len(i.Mounts) == 0 {
 		return false, nil
 	}
-	c, err := m.Read(ctx, t.Replica.Key, t.Current.Name)
+	c, err := m.Read(ctx, i.Tags.Replica, i.Name)
 	if err != nil {
 		return false, err
 	}
 
-	member, isMember := inspector.Inspect(ctx, c).Members[t.Current.Name]
-	othersHaveItsData := member.Expendable
-	return isMember && member.Condition != renderer.Healthy && !othersHaveItsData, nil
+	member := inspector.Inspect(ctx, c).Members[i.Name]
+	return member.Condition != renderer.Healthy && !member.Expendable, nil
 }
 
 // Join waits until a started instance has an address, and then adds it to the cluster. It bootstraps a new cluster first if necessary.
@@ -183,7 +183,10 @@ func (m *Cluster) Join(ctx context.Context, key string, s *health.Monitored, dea
 	if err := m.bootstrap(ctx, c, deadline); err != nil {
 		return err
 	}
-	return m.Type.Join(ctx, c)
+	if err := m.Type.Join(ctx, c); err != nil || !m.Resumes(key) {
+		return err
+	}
+	return m.electOnce(ctx, c, deadline)
 }
 
 // Leave permanently removes an instance from the cluster. It marks the instance's volumes as unneeded, unless they may hold the only copy of some data.
@@ -211,8 +214,12 @@ func (m *Cluster) Leave(ctx context.Context, key string, i *inventory.Instance) 
 		return nil
 	}
 
-	// If a broken member may have the only copy of some writes, the instance that replaces it has the member's name in its tag app.KeyRebuilds.
-	if slices.ContainsFunc(a.Instances(), func(next *inventory.Instance) bool { return next.Config[app.KeyRebuilds] == i.Name }) {
+	// If a broken member may have the only copy of some writes, the instance that replaces it has the member's name in its tag app.KeyRebuilds. An
+	// instance that nothing replaces has its own name there, which counts until it is promoted and after it is demoted.
+	keeps := func(other *inventory.Instance) bool {
+		return other.Config[app.KeyRebuilds] == i.Name && (other.Name != i.Name || other.Tags.Phase == app.Candidate)
+	}
+	if keeps(i) || slices.ContainsFunc(a.Instances(), keeps) {
 		m.warnOfKeptVolumes(i)
 		return nil
 	}

@@ -59,12 +59,13 @@ func (m *Cluster) RecoveryWarnings(ctx context.Context) []inventory.Problem {
 	return []inventory.Problem{{WarningTitle: title, Err: fmt.Errorf("%s.\n\n%s", strings.Join(down, ", "), recovery)}}
 }
 
-// Recover starts all stopped members if the App type is a renderer.Recoverer. Even members that will be deleted are started, because they
+// Recover starts all stopped members if the App type is a renderer.Recoverer or a renderer.Elector. Even members that will be deleted are started, because they
 // may have the latest data. Failures are only warnings, because the update may fix them. Later steps check the cluster before they change it.
 func (m *Cluster) Recover(ctx context.Context) {
 	const title = "Cluster recovery incomplete"
 	recoverer, ok := m.Type.(renderer.Recoverer)
-	if !ok || m.Plan.Forming {
+	_, isElector := m.Type.(renderer.Elector)
+	if !ok && !(isElector && m.Plan.Order == plan.Members) || m.Plan.Forming {
 		return
 	}
 
@@ -80,7 +81,7 @@ func (m *Cluster) Recover(ctx context.Context) {
 		}
 	}
 
-	if mayHaveOfflineMembers := len(m.Seen.Hidden) > 0 || m.Plan.Has(plan.Skip); mayHaveOfflineMembers {
+	if mayHaveOfflineMembers := len(m.Seen.Hidden) > 0 || m.Plan.Has(plan.Skip); mayHaveOfflineMembers || !ok {
 		return // the App type could mistake a member on an offline node for a deleted one
 	}
 	c, err := m.Read(ctx, noReplica, noInstance)

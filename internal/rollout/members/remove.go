@@ -37,6 +37,20 @@ func (m *Cluster) Remove(ctx context.Context, i *inventory.Instance) error {
 	if err := m.Tolerates(ctx, i.Tags.Replica, i.Name, renderer.StepRemove); err != nil {
 		return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 	}
+	mayHaveOwnWrites, err := m.MayHaveOwnWrites(ctx, i)
+	if err != nil {
+		return err
+	}
+	if keepsVolumes := i.Config[app.KeyRebuilds] == i.Name; keepsVolumes != mayHaveOwnWrites {
+		tags := map[string]string{app.KeyRebuilds: ""}
+		if mayHaveOwnWrites {
+			tags[app.KeyRebuilds] = i.Name
+		}
+		if err := m.Instances.Tag(ctx, i.Name, i.Description, tags); err != nil {
+			return err
+		}
+	}
+
 	const handOver = true // an active instance may be the leader
 	if err := m.drainMember(ctx, i, handOver); err != nil {
 		return err

@@ -73,7 +73,7 @@ var features = []feature{
 		},
 	},
 	{
-		extension: "disk_attached", since: "6.15", workaround: "set send_login = false in `image_remotes`, and run `skopeo login` on the server",
+		extension: "disk_attached", since: "6.15", workaround: "remove send_login from `image_remotes`, and run `skopeo login` on the server",
 		describeUse: func(u featureUsage) string {
 			return textIf(u.registryLogin.Username != "", "logging in to "+u.registryLogin.Server)
 		},

@@ -33,7 +33,7 @@ func (f Finder) Check(ctx context.Context, req Need) (Image, []inventory.Problem
 			return Image{}, nil, err
 		}
 	}
-	return s.image, slices.Concat(all, s.warnings(), s.incompatibilities(), s.securityFixWarning(), s.versionProblems(ctx)), nil
+	return s.image, slices.Concat(all, s.warnings(), s.incompatibilities(), s.checkSecurityFix(), s.versionProblems(ctx)), nil
 }
 
 // checkInRegistry reads the configuration of a container image from its registry into s.image, and warns if the image has no version tag. An image is

@@ -1,7 +1,6 @@
 package image
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -39,13 +38,18 @@ func (s *lookup) incompatibilities() (all []inventory.Problem) {
 	return all
 }
 
-// securityFixWarning warns if the server lacks the fix that prevents a container image from running code as root on the server.
-func (s *lookup) securityFixWarning() []inventory.Problem {
-	if !s.image.IsOCI || !s.server.HasExtension("instance_oci") || !s.server.TrustsImages() {
+// checkSecurityFix refuses to bring a container image onto a server that lacks the fix which prevents an image from running code as root on the server.
+// An image that the App already uses is accepted, so that its instances can still be repaired and reconfigured.
+func (s *lookup) checkSecurityFix() []inventory.Problem {
+	if !s.image.IsOCI || !s.server.HasExtension("instance_oci") || !s.server.TrustsImages() || s.TrustsImages || s.usesImageAlready() {
 		return nil
 	}
-	err := fmt.Errorf("%s, so it seems to lack the fix of GHSA-hw96-p258-g4jg. Without that, a container image can run code as root of the server. "+
-		"Unless the changelog of your package names the fix, install a build that has it, and until then use only images that you trust. "+
-		"See %sguides/install.md#security-fixes", s.server.WhyTrustsImages(), app.ManualURL)
-	return []inventory.Problem{{WarningTitle: "Incus lacks a security fix", Kind: app.ShownOnce, Err: err}}
+	return []inventory.Problem{inventory.Refusal("image %q could run code as root of the server: %s, so it seems to lack the fix of GHSA-hw96-p258-g4jg. "+
+		"Install a build of Incus that has the fix. If the changelog of your package names it, or if you trust all your images with the server, "+
+		"set trust_images = true in the provider. See %sguides/install.md#security-fixes", s.App.Image, s.server.WhyTrustsImages(), app.ManualURL)}
+}
+
+// usesImageAlready reports whether the App's instances run the very image that its new instances get.
+func (s *lookup) usesImageAlready() bool {
+	return s.PinnedFingerprint != "" && slices.ContainsFunc(s.Seen.Instances(), func(i *inventory.Instance) bool { return i.Tags.Image == s.PinnedFingerprint })
 }

@@ -61,8 +61,9 @@ func (s *lookup) downloadAdvice(err error) string {
 	case errors.Is(err, incus.ErrImageLimit):
 		return LimitAdvice
 	case errors.Is(err, incus.ErrImageAccess) && s.remote.ServerLogsIn: // the provider sends no login, so the Incus server uses its own
-		return fmt.Sprintf("%s denies access to the Incus server. Remove send_login = false from %q in `image_remotes`, or log in on each node: %s",
-			server, remote, app.ManualURL+"guides/images.md#log-in-on-the-server")
+		return fmt.Sprintf("%s denies access to the Incus server, which needs a login of its own on each node: %s. Or add send_login = true to %q in "+
+			"`image_remotes`, but then everyone with access to the project can read the password.",
+			server, app.ManualURL+"guides/images.md#log-in-on-the-server", remote)
 	case errors.Is(err, incus.ErrImageBusy): // a temporary failure, which has already been retried
 		return fmt.Sprintf("The download from %s has failed several times. Apply again later.", server)
 	case errors.Is(err, incus.ErrImageAccess):

@@ -45,6 +45,8 @@ type Finder struct {
 	Remotes  map[string]plan.ImageRemote
 	Project  string
 	Clock    retry.Clock
+	// TrustsImages allows container images on a server on which they could become root.
+	TrustsImages bool
 	// Architectures lists the architectures of all nodes. The first belongs to the node that downloads images.
 	Architectures []string
 	// Kept lists images that are already on the server and can be used without a download.

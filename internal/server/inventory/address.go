@@ -80,3 +80,39 @@ func (i *Instance) MissedAddress() netip.Addr {
 	}
 	return given
 }
+
+// AddressesOf returns the addresses from which an instance opens connections: those of its network devices, without a floating address. It returns only
+// IPv4 addresses if there are any. Without the runtime state, it knows only a fixed address.
+func AddressesOf(raw incus.Instance) []netip.Addr {
+	if fixed := FixedAddress(raw.ExpandedDevices); fixed.IsValid() && !hasFurtherNIC(raw) {
+		return []netip.Addr{fixed}
+	}
+	if raw.State == nil {
+		return nil
+	}
+
+	var all []netip.Addr
+	floating, _ := FloatingOf(raw.Config)
+	for name, nic := range raw.State.Network {
+		for _, a := range nic.Addresses {
+			isOfDevice := nic.HostName != "" || raw.ExpandedDevices[name]["type"] == "nic"
+			if address, err := netip.ParseAddr(a.Address); err == nil && isOfDevice && a.Scope == "global" && a.Address != floating {
+				all = append(all, address)
+			}
+		}
+	}
+	if slices.ContainsFunc(all, netip.Addr.Is4) {
+		all = slices.DeleteFunc(all, netip.Addr.Is6)
+	}
+	slices.SortFunc(all, netip.Addr.Compare)
+	return all
+}
+
+func hasFurtherNIC(raw incus.Instance) bool {
+	for name, device := range raw.ExpandedDevices {
+		if name != "eth0" && device["type"] == "nic" {
+			return true
+		}
+	}
+	return false
+}

@@ -25,6 +25,8 @@ type Instance struct {
 	IPv6  string
 	// Unaddressed reports whether DHCP has failed; see Reader.SilentBridge. Incus asks again only at the next start.
 	Unaddressed bool
+	// Unguarded reports whether a refresh has found that the wrong instances may reach its control ports, or its upstreams in stacks.
+	Unguarded bool
 	// Suspended reports whether the instance was stopped by a recreate update and hasn't run since; see Suspension.
 	Suspended bool
 	// HeldAddress is the FixedAddress that a suspension has taken from the instance.

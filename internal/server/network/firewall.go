@@ -146,7 +146,7 @@ func (f firewall) protectsApp(name string) bool {
 	return slices.ContainsFunc(f.instances.OfApp(name), f.protectsInstance)
 }
 
-// upstreamRules returns the rules that let the App name, which is on the given network, reach its upstreams on this bridge. The rules have no
+// upstreamRules returns the rules that let the whole network of the App name reach its upstreams on this bridge; see clients.go. The rules have no
 // destination yet; ingressRules sets it. There are no rules unless the App's network is another bridge of the server.
 func (f firewall) upstreamRules(ctx context.Context, name, network string, upstreams []string) ([]incus.NetworkACLRule, error) {
 	upstreams = slices.DeleteFunc(slices.Clone(upstreams), func(other string) bool { return !f.protectsApp(other) })
@@ -177,12 +177,19 @@ func (f firewall) ingressRules(ctx context.Context, present []incus.NetworkACLRu
 	// Collect the upstream rules of client Apps, and add the rules for published ports.
 	for _, raw := range f.instances.Instances {
 		name := raw.Config[app.KeyApp]
-		if app.StackOf(raw.Config) == "" { // an App outside stacks; within a stack, upstreams only determine the start order
-			found, err := f.upstreamRules(ctx, name, inventory.ManagedNetwork(raw.ExpandedDevices), slices.Sorted(maps.Values(app.Uses(raw.Config))))
+		// An App's own apply maintains its rules. They are only missing here if the bridge or the service is newer than the App.
+		for _, used := range app.Uses(raw.Config) {
+			description := fmt.Sprintf(upstreamRule, name, used)
+			if app.StackOf(raw.Config) != "" || !f.protectsApp(used) || slices.ContainsFunc(candidates, describedAs(description)) {
+				continue
+			}
+			found, err := f.clientRules(ctx, name, nil)
 			if err != nil {
 				return nil, err
 			}
-			candidates = append(candidates, found...)
+			if at := slices.IndexFunc(found, describedAs(description)); at >= 0 {
+				candidates = append(candidates, found[at])
+			}
 		}
 		if !f.protectsInstance(raw) {
 			continue
@@ -281,8 +288,8 @@ func AdmitPorts(ctx context.Context, server Incus, project string, services []st
 	return Admit(ctx, server, list, project, noApp, noNetwork, nil, services)
 }
 
-// Admit updates the firewalls of stacks so that the App name, which is on the given network, can reach the services in upstreams. previousUpstreams
-// lists the services that the App used before. Their rules are removed, unless an instance of the App still uses them.
+// Admit updates the firewalls of stacks so that new instances of the App name, which are on the given network, can reach the services in upstreams.
+// The services in previousUpstreams admit only the present instances of the App that still use them.
 func Admit(ctx context.Context, server Incus, instances inventory.Project, project, name, network string, upstreams, previousUpstreams []string) error {
 	owners := map[string]string{} // the stack of each bridge that has one of the upstreams
 	for _, other := range slices.Concat(upstreams, previousUpstreams) {
@@ -326,12 +333,21 @@ func Admit(ctx context.Context, server Incus, instances inventory.Project, proje
 		if err != nil {
 			return err
 		}
-		// Replace all of the App's rules. ingressRules adds those again that one of its instances still needs.
+		acl, _, err := server.GetNetworkACL(ctx, bridge)
+		if err != nil {
+			return fmt.Errorf("could not read ACL %s: %w", bridge, err)
+		}
+		inUse, err := f.clientRules(ctx, name, acl.Ingress)
+		if err != nil {
+			return err
+		}
+		inUse = slices.DeleteFunc(inUse, func(rule incus.NetworkACLRule) bool { return slices.ContainsFunc(added, describedAs(rule.Description)) })
+
 		appRulePrefix := fmt.Sprintf(upstreamRule, name, "") // matches the App's rules for any upstream
 		err = f.update(ctx, func(acl *incus.NetworkACL) {
-			acl.Ingress = append(slices.DeleteFunc(acl.Ingress, func(rule incus.NetworkACLRule) bool {
+			acl.Ingress = slices.Concat(slices.DeleteFunc(acl.Ingress, func(rule incus.NetworkACLRule) bool {
 				return strings.HasPrefix(rule.Description, appRulePrefix)
-			}), added...)
+			}), added, inUse)
 		})
 		if err != nil {
 			return err

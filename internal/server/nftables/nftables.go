@@ -1,8 +1,8 @@
 // Package nftables detects that a node's firewall has lost the rules that Incus installed, and restores them. The rules are lost after `nft flush
 // ruleset`, which is the first command in Debian's default nftables.conf. Stacks are then no longer isolated, and bridges have no NAT.
 //
-// The Incus API can't list these rules. Instead, the provider's launcher, which runs on the host alongside each instance that has clients, writes the
-// names of the nftables chains to one of the instance's log files; see launcher.ChainsFile. One such instance is enough to check its whole node.
+// The Incus API can't list these rules. Instead, the provider's launcher, which runs on the host alongside each service and each instance with clients,
+// writes the names of the nftables chains to one of the instance's log files; see launcher.ChainsFile. One such instance is enough to check its whole node.
 package nftables
 
 import (

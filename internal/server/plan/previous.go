@@ -80,6 +80,9 @@ func (r Rendered) runs(i *inventory.Instance) bool {
 	}
 	spec := was.spec
 	spec.Devices, spec.Config = r.Spec.Devices, maps.Clone(spec.Config)
+	if r.changesSecrets() {
+		spec.Secrets = r.Spec.Secrets
+	}
 	maps.DeleteFunc(spec.Config, func(key, _ string) bool { return renderer.IsBootKey(key) })
 	for key, value := range r.Spec.Config {
 		if renderer.IsBootKey(key) {
@@ -87,7 +90,7 @@ func (r Rendered) runs(i *inventory.Instance) bool {
 		}
 	}
 	if spec.ColdHash(was.Image, "") != r.Cold {
-		return false // more than devices and boot.* keys changed
+		return false // more than devices, secrets and boot.* keys changed
 	}
 	for _, name := range keysOf(was.spec.Devices, r.Spec.Devices) {
 		device, named := r.Spec.Devices[name]
@@ -99,6 +102,17 @@ func (r Rendered) runs(i *inventory.Instance) bool {
 		}
 	}
 	return true
+}
+
+// changesSecrets reports whether the secrets have a new version, which the replica takes while it runs.
+func (r Rendered) changesSecrets() bool {
+	changer, isChanger := r.kind.(renderer.SecretChanger)
+	return isChanger && r.Previous != nil && r.Previous.spec.Secrets != r.Spec.Secrets && changer.ChangesSecrets(r.app)
+}
+
+// ChangesSecrets reports whether the running cluster gets new secrets; see renderer.SecretChanger.
+func (p Plan) ChangesSecrets() bool {
+	return !p.Forming && slices.ContainsFunc(p.Tasks, func(t Task) bool { return t.Current != nil && p.Rendered[t.Replica.Key].changesSecrets() })
 }
 
 // joinsCluster reports whether an instance only lacks what a service needs on a cluster.

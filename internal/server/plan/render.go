@@ -95,7 +95,7 @@ func SourceOf(r renderer.Renderer, a renderer.App) *app.Source {
 	}
 
 	data := seeder.Source(a)
-	source := &app.Source{Command: data.Command}
+	source := &app.Source{Command: data.Command, Environment: data.Environment, Passes: data.Passes}
 	if v, there := a.VolumeAt(data.Path); there {
 		source.Volume = v.Name
 		if data.Logs != "" {
@@ -229,7 +229,7 @@ func added(i *inventory.Instance, want Rendered) []string {
 		}
 	}
 	for key := range i.Config {
-		if key == renderer.RawLXCKey && strings.HasPrefix(i.Config[key], renderer.SignalConfig("")) {
+		if lines, _ := renderer.CutPortFilter(i.Config[key]); key == renderer.RawLXCKey && (lines == "" || strings.HasPrefix(lines, renderer.SignalConfig(""))) {
 			continue
 		}
 		if _, set := want.Spec.InPlace.Config[key]; set || inventory.IsBootDefault(i.Config, key) {

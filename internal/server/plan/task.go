@@ -193,6 +193,8 @@ func keep(s Request, want Rendered, class app.Class, r *inventory.Replica, t Tas
 	}
 	if want.joinsCluster(now) {
 		because(Update, "gets the settings for a cluster")
+	} else if now.Tags.Spec != want.Cold && want.changesSecrets() {
+		because(Update, "secrets_wo_version changed")
 	} else if now.Tags.Spec != want.Cold {
 		because(Update, "boot settings changed, or devices that the instance already has")
 	}
@@ -215,6 +217,9 @@ func keep(s Request, want Rendered, class app.Class, r *inventory.Replica, t Tas
 			cause = "left by an interrupted apply: "
 		}
 		because(Update, cause+strings.Join(now.Drift, ", "))
+	}
+	if _, known := s.Prior.App.Find(now.Name); known != nil && known.Unguarded { // the refresh has found that
+		because(Update, "the addresses that its ports or upstreams admit are out of date")
 	}
 	if len(now.Stale) > 0 {
 		t.InPlace = true

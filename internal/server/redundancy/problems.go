@@ -16,6 +16,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/controlport"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
@@ -72,7 +73,7 @@ func Evaluate(a inventory.App, found Findings) []Problem {
 	}
 
 	layout := a.Layout()
-	return slices.Concat(missingReplicas(a, layout), outdatedReplicas(a, layout), crowdedNode(a, layout), clusterProblems(a, found))
+	return slices.Concat(missingReplicas(a, layout), outdatedReplicas(a, layout), outdatedFilters(a), crowdedNode(a, layout), clusterProblems(a, found))
 }
 
 const runApply = "Run `terraform apply`"
@@ -138,6 +139,19 @@ func replacedUpstream(project inventory.Project, i *inventory.Instance) string {
 		}
 	}
 	return ""
+}
+
+// outdatedFilters reports the members whose control ports don't admit everyone who needs them.
+func outdatedFilters(a inventory.App) (problems []Problem) {
+	if a.WasInterrupted() { // an apply is under way, or is reported elsewhere
+		return nil
+	}
+	shutOut := controlport.ShutOut(a.Project, a.Name)
+	for _, name := range slices.Sorted(maps.Keys(shutOut)) {
+		text := fmt.Sprintf("the control ports of %s don't admit %s", name, strings.Join(shutOut[name], ", "))
+		problems = append(problems, Problem{Kind: Outdated, Subject: "ports of " + name, Instance: name, Text: text, Advice: runApply})
+	}
+	return problems
 }
 
 // crowdedNode reports a cluster that has more than half of its members on one node. It skips Apps that can only run on one node, and Apps whose

@@ -192,6 +192,29 @@ func (s *Store) Adopt(ctx context.Context) error {
 	return nil
 }
 
+// AdoptAllOf is like Adopt, but only for the given replicas of a cluster that still has other members. It adopts nothing, and returns false, unless each
+// of these replicas has left all its volumes.
+func (s *Store) AdoptAllOf(ctx context.Context, keys []string) (bool, error) {
+	if err := s.Adopt(ctx); err != nil {
+		return false, err
+	}
+	all := s.adopted
+	s.adopted = nil
+
+	chosen := map[volumeKey]string{}
+	for _, key := range keys {
+		for _, v := range s.Volumes {
+			if at := (volumeKey{key, v.Name}); s.perGeneration(v) {
+				if chosen[at] = all[at]; all[at] == "" {
+					return false, nil
+				}
+			}
+		}
+	}
+	s.adopted = chosen
+	return len(chosen) > 0, nil
+}
+
 // DataElsewhere reports whether i mounts other volumes than those that Adopt chose for its replica. That happens if an update was interrupted,
 // i is its candidate, and the old instance has since been deleted.
 func (s *Store) DataElsewhere(key string, i *inventory.Instance) bool {

@@ -50,6 +50,11 @@ func (p Partial) Name() string {
 	return fmt.Sprintf("%s%.8x", partialPrefixFor(p.Owner), sha256.Sum256([]byte(p.FinalName)))
 }
 
+// EditPartial calls edit with access to the files of a volume that is being filled.
+func (s *Store) EditPartial(ctx context.Context, p Partial, edit func(incus.VolumeEditor) error) error {
+	return s.at(p.Location).EditStoragePoolVolume(ctx, p.Pool, p.Name(), edit)
+}
+
 // FillAll creates the volumes under their temporary names, calls fill, and then gives them their final names and tags. fill may leave the volumes
 // attached to an instance. After a failure, FillAll deletes the volumes that have no Source.
 func (s *Store) FillAll(ctx context.Context, all []Partial, fill func() error) (err error) {

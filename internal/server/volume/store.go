@@ -37,6 +37,7 @@ type Incus interface {
 	FillStoragePoolVolume(ctx context.Context, pool, volume, instance, directory string, owner bool) error
 	ForgetRecentFiles(ctx context.Context, pool, volume string, since time.Time) error
 	WriteStoragePoolVolumeFiles(ctx context.Context, pool, volume string, files []incus.VolumeFile) error
+	EditStoragePoolVolume(ctx context.Context, pool, volume string, edit func(incus.VolumeEditor) error) error
 	CopyFileToVolume(ctx context.Context, from incus.FileTree, name, pool, volume, target string) error
 	StatStoragePoolVolume(ctx context.Context, pool, volume string) (incus.FileInfo, error)
 	GetStoragePoolVolumeSnapshots(ctx context.Context, pool, volume string) ([]incus.StorageVolumeSnapshot, error)

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
@@ -18,7 +20,8 @@ func (s *Store) OfTask(observed inventory.App, t plan.Task, node string) *Set {
 		current = cmp.Or(replica.Active, current) // the instance in the plan may lack details
 	}
 	// s.forming means that the new instances have to form the cluster first, and s.rolls that a replacement joins the old instance's cluster.
-	joinsRunningCluster := (t.Action == plan.Create && !s.forming) || (t.Action == plan.Replace && s.rolls)
+	adopts := slices.ContainsFunc(s.Volumes, func(v renderer.Volume) bool { return s.adopted[volumeKey{t.Replica.Key, v.Name}] != "" })
+	joinsRunningCluster := (t.Action == plan.Create && !s.forming && !adopts) || (t.Action == plan.Replace && s.rolls)
 	keepsInstance := !t.Creates()
 	return s.Of(Replica{
 		Key: t.Replica.Key, Node: node, Generation: t.Generation, Current: current, Candidate: t.Candidate,

@@ -81,7 +81,7 @@ module "pg" {
   source = "../"
 
   network      = homelabops_network.site.name
-  images       = { etcd = "quay.io/coreos/etcd:v3.5.16", postgres = var.images.postgres, haproxy = "haproxy:3.0.11" }
+  images       = { etcd = "quay.io/coreos/etcd:v3.7.5", postgres = var.images.postgres, haproxy = "haproxy:3.0.11" }
   passwords    = var.passwords
   stable_names = true
   database     = "shop"

@@ -127,7 +127,10 @@ func (p *Process) checkMember(ctx context.Context, member incus.Instance, spec *
 	ctx, stop := context.WithTimeout(ctx, memberCheckTimeout)
 	defer stop()
 
-	result, err := p.restoreStore.Instances.Exec(ctx, member.Name, incus.ExecPost{Command: spec.Command, Cwd: "/"})
+	result, err := p.restoreStore.Instances.Exec(ctx, member.Name, incus.ExecPost{Command: spec.Command, Environment: spec.Environment, Cwd: "/"})
+	if slices.ContainsFunc(spec.Passes, func(text string) bool { return strings.Contains(string(result.Stdout)+string(result.Stderr), text) }) {
+		return nil
+	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", member.Name, err)
 	}

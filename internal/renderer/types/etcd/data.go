@@ -82,14 +82,20 @@ func findData(ctx context.Context, machine renderer.Machine, peer renderer.Peer)
 	return complete, nil
 }
 
+// owner returns the IDs of the image's user "etcd", or of the configured user of the process.
+func (f dataFolder) owner(ctx context.Context) (uid, gid int, err error) {
+	uid, gid, err = owner(ctx, f.machine, f.peer.Instance)
+	// Each ID is 0 if there is no such user, so max prefers the one that exists.
+	return max(uid, int(f.peer.Process.UID)), max(gid, int(f.peer.Process.GID)), err
+}
+
 // runSnapshotTool runs a subcommand of `etcdutl snapshot`, and returns its output. It falls back to etcdctl, which has these subcommands up to etcd 3.4.
 func (f dataFolder) runSnapshotTool(ctx context.Context, arguments ...string) ([]byte, error) {
-	uid, gid, err := owner(ctx, f.machine, f.peer.Instance)
+	uid, gid, err := f.owner(ctx)
 	if err != nil {
 		return nil, err
 	}
-	// Run as the image's user "etcd", or as the configured user of the process. Each ID is 0 if there is no such user, so max prefers the one that exists.
-	post := incus.ExecPost{User: max(uint32(uid), f.peer.Process.UID), Group: max(uint32(gid), f.peer.Process.GID), Cwd: "/"}
+	post := incus.ExecPost{User: uint32(uid), Group: uint32(gid), Cwd: "/"}
 
 	var result incus.ExecResult
 	for _, tool := range []string{"etcdutl", "etcdctl"} {

@@ -25,6 +25,7 @@ var (
 	_ renderer.Validator         = Renderer{}
 	_ renderer.Ports             = Renderer{}
 	_ renderer.OverrideValidator = Renderer{}
+	_ renderer.Controlled        = Renderer{}
 	_ renderer.Inspector         = Renderer{}
 )
 
@@ -48,7 +49,7 @@ func (Renderer) Type() renderer.Type {
 			"If you create a destroyed App again on its volumes, use the same number of replicas. The member with the latest revision then continues " +
 			"with its data, and the others copy it.\n\n" +
 			"An instance is healthy when etcd responds, has a leader and no alarm, and serves linearizable reads. An update replaces the leader last.",
-		Image: "Use the official container image, such as `quay.io/coreos/etcd:v3.5.16`. " +
+		Image: "Use the official container image, such as `quay.io/coreos/etcd:v3.7.5`. " +
 			"A system image must include etcd 3.4 or later with its tools, and a service that starts etcd with `--config-file=" + Path + "`. " +
 			"The service must wait until that file exists, and restart etcd when it exits.",
 		Class: app.QuorumMember,
@@ -172,4 +173,12 @@ func tlsParam() renderer.Param {
 		"`tls.key` never appears in the state, the plan or the Incus configuration. `ca_key` is stored in Terraform's state: protect the state, and use a `sensitive` variable to hide the key in plans. " +
 		"TLS can't be enabled or disabled for an existing cluster: create a new App instead. To change the CA, apply twice: first add the new certificate at the end of `ca_certificate`, then move it to the beginning and set the new `ca_key`."
 	return p
+}
+
+// ControlPorts implements renderer.Controlled. The client port is a control port once Patroni (upstream "dcs") or Kubernetes ("etcd") keeps its state here.
+func (Renderer) ControlPorts(a renderer.App) []renderer.ControlPort {
+	return []renderer.ControlPort{
+		{Port: a.Params.Int("peer_port")},
+		{Port: a.Params.Int("client_port"), ForClients: true, OnlyAs: []string{"dcs", "etcd"}},
+	}
 }

@@ -52,6 +52,7 @@ type fake struct {
 
 // host is an instance with its files and its etcd.
 type host struct {
+	hash uint32 // of its keys and values
 	*renderertest.Machine
 	fake    *fake
 	peer    renderer.Peer

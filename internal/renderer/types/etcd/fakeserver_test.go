@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 )
 
 // intercept counts calls, drops responses, and simulates a frozen server.
@@ -73,8 +74,7 @@ func (s clusterServer) MemberList(_ context.Context, r *pb.MemberListRequest) (*
 func (f *fake) copies() []*pb.Member {
 	var all []*pb.Member
 	for _, m := range f.members {
-		c := *m
-		all = append(all, &c)
+		all = append(all, proto.CloneOf(m))
 	}
 	return all
 }
@@ -103,8 +103,7 @@ func (s clusterServer) MemberAdd(_ context.Context, r *pb.MemberAddRequest) (*pb
 	m := &pb.Member{ID: f.next, PeerURLs: r.PeerURLs, IsLearner: r.IsLearner}
 	f.members = append(f.members, m)
 	f.changed("add %s", r.PeerURLs[0])
-	c := *m
-	return &pb.MemberAddResponse{Header: s.h.header(), Member: &c, Members: f.copies()}, nil
+	return &pb.MemberAddResponse{Header: s.h.header(), Member: proto.CloneOf(m), Members: f.copies()}, nil
 }
 
 func (s clusterServer) MemberPromote(_ context.Context, r *pb.MemberPromoteRequest) (*pb.MemberPromoteResponse, error) {
@@ -229,4 +228,8 @@ func (s kvServer) Range(context.Context, *pb.RangeRequest) (*pb.RangeResponse, e
 
 func addRequest(url string) *pb.MemberAddRequest {
 	return &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: true}
+}
+
+func (s maintenanceServer) HashKV(context.Context, *pb.HashKVRequest) (*pb.HashKVResponse, error) {
+	return &pb.HashKVResponse{Header: s.h.header(), Hash: s.h.hash}, nil
 }

@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -33,8 +34,43 @@ func (r Renderer) Inspect(ctx context.Context, c renderer.Cluster) renderer.Insp
 		m.Expendable = true // each acknowledged write is on a majority of the members, and so on at least one member of the quorum
 		members[i.Instance] = m
 	}
-	return renderer.Inspection{Members: members}
+	return renderer.Inspection{Members: members, Risks: v.risks(s.app)}
 }
+
+// defaultQuota is the size at which etcd stops accepting writes, unless quota_backend_bytes is set.
+const defaultQuota = 2 << 30
+
+// risks returns what endangers the data of a cluster that has a quorum.
+func (v view) risks(a renderer.App) map[string]string {
+	risks := map[string]string{}
+	quota := int64(cmp.Or(a.Params.Int("quota_backend_bytes"), defaultQuota))
+	for _, i := range v.instances {
+		if i.answer == nil {
+			continue
+		}
+		switch alarms := strings.Join(i.answer.alarms, ", "); {
+		case strings.Contains(alarms, "CORRUPT"):
+			risks["corruption"] = fmt.Sprintf("the members of %s have different data, so etcd refuses writes. Run `etcdctl alarm list` in one of them, "+
+				"delete the instance of the member that it names, run `etcdctl alarm disarm`, and apply", a.Name)
+		case strings.Contains(alarms, "NOSPACE"):
+			risks["space"] = fmt.Sprintf("%s has reached its quota, and refuses writes. %s, and run `etcdctl alarm disarm`", a.Name, spaceAdvice)
+		case i.answer.dbSize > quota/10*8:
+			risks["size of "+i.Instance] = fmt.Sprintf("the database of %s has more than 80%% of the size at which etcd refuses writes. %s",
+				i.Instance, spaceAdvice)
+		}
+	}
+
+	// The members of deleted or unreachable instances are reported elsewhere.
+	for _, m := range v.voters() {
+		if !belongsTo(a.Name, m) {
+			risks["member "+m.label()] = fmt.Sprintf("%s counts the member %s towards its quorum, which is no instance of the App. "+
+				"Run `etcdctl member remove %x` in one of its instances", a.Name, m.label(), m.id)
+		}
+	}
+	return risks
+}
+
+const spaceAdvice = "Run `etcdctl compact` and `etcdctl defrag --cluster` in one of its instances, or raise params.quota_backend_bytes"
 
 // inspect determines the condition and the role of one instance.
 func (v view) inspect(i *instance) renderer.Member {

@@ -2,6 +2,7 @@ package etcd
 
 import (
 	"context"
+	"fmt"
 	"path"
 	"slices"
 	"strconv"
@@ -28,6 +29,7 @@ func withData(t *testing.T, revisions map[string]int) *stage {
 	for place, revision := range revisions {
 		key, folder, _ := strings.Cut(place, "/")
 		s.hosts["dcs-"+key+"-g1"].Write(t, path.Join(DataPath, folder, "member/snap/db"), strconv.Itoa(revision))
+		s.hosts["dcs-"+key+"-g1"].Write(t, path.Join(DataPath, folder, "member/wal", fmt.Sprintf(segmentName, 0, 0)), logOf(7, 2, uint64(revision), 1))
 	}
 	return s
 }

@@ -172,6 +172,7 @@ func (n *node) status(ctx context.Context) (*answer, error) {
 	}
 	a := &answer{
 		member: r.Header.GetMemberId(), cluster: r.Header.GetClusterId(), leader: r.Leader, applied: r.RaftAppliedIndex, learner: r.IsLearner,
+		dbSize: r.DbSize,
 	}
 	for _, e := range r.Errors {
 		if e != rpctypes.ErrNoLeader.Error() {

@@ -18,6 +18,7 @@ type answer struct {
 	leader  uint64 // 0 if there is none
 	applied uint64 // index of the last raft entry in the database
 	learner bool
+	dbSize  int64
 	alarms  []string // NOSPACE, CORRUPT and other errors
 }
 

@@ -22,14 +22,14 @@ import (
 type Renderer struct{}
 
 var (
-	_ renderer.Renderer  = Renderer{}
-	_ renderer.Clustered = Renderer{}
-	_ renderer.Recoverer = Renderer{}
-	_ renderer.Seeder    = Renderer{}
-	_ renderer.Validator = Renderer{}
-	_ renderer.Ports     = Renderer{}
-	_ renderer.Inspector = Renderer{}
-	_ renderer.Auditor   = Renderer{}
+	_ renderer.Renderer   = Renderer{}
+	_ renderer.Clustered  = Renderer{}
+	_ renderer.Recoverer  = Renderer{}
+	_ renderer.Seeder     = Renderer{}
+	_ renderer.Validator  = Renderer{}
+	_ renderer.Ports      = Renderer{}
+	_ renderer.Controlled = Renderer{}
+	_ renderer.Inspector  = Renderer{}
 )
 
 const configPath = "/etc/mysql/mariadb.conf.d/99-homelabops.cnf"
@@ -50,9 +50,6 @@ var (
 	//go:embed description.md
 	description string
 )
-
-// firstScriptDigest is the digest of member.sh in the releases up to bb7b1b59.
-const firstScriptDigest = "7da1b9a073ad0cb44dfa7a63625c647361057c7ac0614d787714d5104b93868d"
 
 // unit replaces the systemd unit of Debian's package.
 const unit = `[Unit]
@@ -156,7 +153,7 @@ func (Renderer) Desired(a renderer.App, id app.Identity) (renderer.Spec, error) 
 	spec := renderer.Base(a, id)
 	spec.Container = a.Container.Or(renderer.Container{Command: []string{scriptPath, "run"}})
 	err := spec.AddFiles(
-		renderer.File{Path: scriptPath, Content: script, Mode: 0o755, HashedAs: firstScriptDigest},
+		renderer.File{Path: scriptPath, Content: script, Mode: 0o755},
 		renderer.File{Path: configPath, Content: config},
 		renderer.File{Path: "/etc/systemd/system/mariadb.service", Content: unit},
 		renderer.File{Path: "/etc/systemd/system/mariadb.socket"}, // an empty file masks this unit, which would occupy the port
@@ -193,6 +190,11 @@ func (Renderer) Validate(a renderer.App) error {
 
 // Ports implements renderer.Ports.
 func (Renderer) Ports(renderer.App) []int { return []int{3306} }
+
+// ControlPorts implements renderer.Controlled: state transfers (4444 and 4568), replication (4567), and the state that member.sh reports (4569).
+func (Renderer) ControlPorts(renderer.App) []renderer.ControlPort {
+	return []renderer.ControlPort{{Port: 4444}, {Port: 4567}, {Port: 4568}, {Port: 4569, ForClients: true}}
+}
 
 // Healthy implements renderer.Renderer.
 func (Renderer) Healthy(ctx context.Context, look renderer.Prober, a renderer.App, t renderer.Target) error {

@@ -3,13 +3,19 @@ package galera
 import (
 	"cmp"
 	"context"
+	_ "embed"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
+
+//go:embed risks.sql
+var risksQuery string
 
 // conditionByExitCode maps the exit codes of member.sh's subcommand `status` to conditions. The script of earlier releases fails only with code 1.
 var conditionByExitCode = map[int]renderer.Condition{1: renderer.Failing, 3: renderer.CatchingUp, 4: renderer.Broken}
@@ -18,6 +24,7 @@ var conditionByExitCode = map[int]renderer.Condition{1: renderer.Failing, 3: ren
 // others lack.
 func (Renderer) Inspect(ctx context.Context, c renderer.Cluster) renderer.Inspection {
 	members := map[string]renderer.Member{}
+	risks := map[string]string{}
 	var causes []error
 	var views []view
 	for _, p := range c.Running() {
@@ -25,6 +32,7 @@ func (Renderer) Inspect(ctx context.Context, c renderer.Cluster) renderer.Inspec
 		if err == nil {
 			views = append(views, v)
 			members[p.Instance] = renderer.Member{Condition: renderer.Healthy, Role: "synced"}
+			maps.Copy(risks, findRisks(ctx, c.Machine, p.Instance))
 			continue
 		}
 
@@ -41,14 +49,17 @@ func (Renderer) Inspect(ctx context.Context, c renderer.Cluster) renderer.Inspec
 	if slices.ContainsFunc(views, func(v view) bool { return v.size < len(views) }) {
 		return renderer.Inspection{Outage: errors.New("its synced members don't all see each other, so they may form separate clusters")}
 	}
-	return renderer.Inspection{Members: members}
+	return renderer.Inspection{Members: members, Risks: risks}
 }
 
-// Audit implements renderer.Auditor. It warns about the first version of member.sh, which needs all members in order to recover a lost quorum.
-func (Renderer) Audit(ctx context.Context, machine renderer.Machine, instance string) app.Warnings {
-	if text, _, _ := machine.ReadFile(ctx, instance, scriptPath); renderer.Digest(text) != firstScriptDigest {
-		return nil
+// findRisks returns the ways in which a synced member has stopped protecting the data. It returns none if the query fails.
+func findRisks(ctx context.Context, machine renderer.Machine, instance string) map[string]string {
+	risks := map[string]string{}
+	result, _ := machine.Exec(ctx, instance, incus.ExecPost{Command: []string{scriptPath, "sql"}, Stdin: strings.NewReader(risksQuery)})
+	for line := range strings.Lines(string(result.Stdout)) {
+		if key, sentence, found := strings.Cut(strings.TrimSpace(line), "\t"); found && key != "risk" { // "risk" is the header of a result
+			risks[key+" in "+instance] = "in " + instance + ", " + sentence
+		}
 	}
-	return app.Warnings{app.Warningf("Galera waits for all members", "an earlier provider has created its instances. If they lose their quorum "+
-		"while a node is offline, they stay down until that node is back. %s.", renderer.ReplaceAdvice)}
+	return risks
 }

@@ -16,7 +16,7 @@
 # LIST contains the addresses of all members. RANK is 0 without data, 1 if Galera has marked the data as unsafe, otherwise 2.
 # RANK "unknown" keeps all members from bootstrapping. So does any other line, which is a text for the user.
 # START is TIME/VIEW/SIZE: when the member began to wait, and the ID and the size of the last primary component that it was in.
-# SIZE is 0 if the member doesn't know that component. The script of earlier releases sends only TIME, and needs seven words.
+# SIZE is 0 if the member doesn't know that component, or may lack earlier transactions. The script of earlier releases sends only TIME, and needs seven words.
 # STATE is Galera's, such as "Synced". The check "galera" of the App type haproxy reads it.
 #
 # The file "position" contains SEQNO and RANK for Terraform's plan. It exists only while MariaDB is stopped.
@@ -63,15 +63,31 @@ decide() {
 		}'
 }
 
-# last_view prints VIEW/SIZE. Galera writes gvwstate.dat for each primary component, and deletes it when the member leaves cleanly.
-# The last member to leave is marked as safe to bootstrap. Both count only if this instance has written them, and not a predecessor
-# whose volume it has inherited.
+# saved_view prints VIEW/SIZE. Galera writes gvwstate.dat for each primary component, and deletes it when the member leaves cleanly.
+saved_view() {
+	awk '$1 == "view_id:" { id = $3 "-" $4 } $1 == "member:" { size++ } $1 == "#vwend" { whole = 1 } END { print id "/" whole * size }' \
+		$data/gvwstate.dat 2>/dev/null
+}
+
+# confirm_view records that this member has stored all transactions from before its present view. Being in the view doesn't prove that:
+# a member that has left may have acknowledged a transaction which the others have received, but not yet applied. A read with
+# wsrep_sync_wait returns only after they are applied.
+confirm_view() {
+	local now
+	now=$(saved_view)
+	[[ -z $now || $now = "$(cat $etc/confirmed 2>/dev/null)" ]] && return
+	timeout 3 mariadb "${client[@]}" -e "set wsrep_sync_wait = 1; select count(*) from mysql.wsrep_cluster; flush no_write_to_binlog engine logs" &>/dev/null &&
+		echo "$now" >$etc/confirmed && sync $etc/confirmed $etc
+}
+
+# last_view prints VIEW/SIZE of the last primary component, if this member has confirmed it. The last member to leave cleanly is marked as
+# safe to bootstrap. Both count only if this instance has written them, and not a predecessor whose volume it has inherited.
 last_view() {
-	if [ ! -e $etc/served ]; then
+	if [ ! -s $etc/confirmed ]; then
 		echo unknown/0
-	elif [ -s $data/gvwstate.dat ]; then
-		awk '$1 == "view_id:" { id = $3 "-" $4 } $1 == "member:" { size++ } $1 == "#vwend" { whole = 1 } END { print id "/" whole * size }' $data/gvwstate.dat
-	elif [[ $rank = 2 && $(saved safe_to_bootstrap) = 1 ]]; then
+	elif [ "$(saved_view)" = "$(<$etc/confirmed)" ]; then
+		saved_view
+	elif [[ ! -e $data/gvwstate.dat && $rank = 2 && $(saved safe_to_bootstrap) = 1 ]]; then
 		echo "only-$self/1"
 	else
 		echo unknown/0
@@ -140,7 +156,7 @@ serve() {
 			lost=0
 			report primary "$list" "$self" "$cluster" "$state"
 			rm -f $etc/new $run/error $run/failures
-			[ -e $etc/served ] || { touch $etc/served && sync $etc; }
+			[[ $state =~ ^(Synced|Donor) ]] && confirm_view
 			if [[ $state = Synced && ! -e $etc/upgraded ]]; then # the data may come from an older release
 				mariadb-upgrade "${client[@]}" --skip-write-binlog --silent 2>$run/error && touch $etc/upgraded
 			fi
@@ -232,6 +248,14 @@ vote() {
 check() {
 	if [ -e /var/lib/mysql/ibdata1 ]; then
 		echo "its volume contains another database, which an update would delete: rename the volume, and restore a dump instead"
+		return 1
+	fi
+	if [ ! -e /usr/lib/galera/libgalera_smm.so ]; then
+		echo "it has no Galera in /usr/lib/galera: use an official image that is based on Ubuntu (no tag with -ubi), or install the package galera-4"
+		return 1
+	fi
+	if ! hash wsrep_sst_mariabackup 2>/dev/null; then
+		echo "it lacks wsrep_sst_mariabackup, which MariaDB 12.3 and later have in the package mariadb-server-galera: use an image with that package"
 		return 1
 	fi
 	hash mariadbd mariadb mariadb-backup awk pgrep socat && mariadbd --help --verbose --wsrep-on=OFF --log-warnings=0 >/dev/null

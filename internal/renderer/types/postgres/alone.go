@@ -18,9 +18,10 @@ const (
 
 // startAlone starts a standalone server on restored data, and waits until it has finished recovery.
 func startAlone(ctx context.Context, a renderer.App, i inside) error {
-	// The restored data includes its cluster's configuration. Override it, so that the server neither waits for a standby nor writes to an archive.
+	// The restored data includes its cluster's configuration. Override it, so that the server doesn't wait for a standby, archive or subscribe.
 	options := "-p " + strconv.Itoa(a.Params.Int("port")) + " -k " + aloneSocketDir +
-		" -c listen_addresses= -c synchronous_standby_names= -c archive_mode=off -c logging_collector=off -c dynamic_shared_memory_type=sysv"
+		" -c listen_addresses= -c synchronous_standby_names= -c archive_mode=off -c max_logical_replication_workers=0" +
+		" -c logging_collector=off -c dynamic_shared_memory_type=sysv"
 	const day = "86400" // pg_ctl's timeout in seconds; in practice, ctx limits the wait
 	start := asOwner(a, "pg_ctl", "start", "-D", dataDir(a), "-l", aloneLog, "-t", day, "-o", options)
 

@@ -44,21 +44,12 @@ func validateDatabase(a renderer.App) error {
 
 // ensureDatabase creates the database and its owner on the primary unless they exist, and sets the owner's password. It is idempotent, and takes an
 // advisory lock because it is called for all members of a new cluster at the same time.
-func ensureDatabase(ctx context.Context, h renderer.Handover) error {
-	name := h.App.Params.String("database")
+func ensureDatabase(ctx context.Context, a renderer.App, primary inside) error {
+	name := a.Params.String("database")
 	if name == "" {
 		return nil
 	}
-
-	v, _, err := askAny(ctx, h.App, h.Look, append([]renderer.Target{h.Green}, targets(h.Peers, h.Green.Instance)...))
-	if err != nil {
-		return err
-	}
-	leader, err := v.leader()
-	if err != nil {
-		return err
-	}
-	verifier, err := scramVerifier(h.App.Secrets[ownerSecret])
+	verifier, err := scramVerifier(a.Secrets[ownerSecret])
 	if err != nil {
 		return err
 	}
@@ -69,5 +60,5 @@ alter role "%[1]s" login password '%[2]s';
 select 'create database "%[1]s"' where not exists (select from pg_database where datname = '%[1]s') \gexec
 alter database "%[1]s" owner to "%[1]s";
 `, name, verifier)
-	return inside{h.Machine, leader.Name}.sql(ctx, h.App, "create the database "+name, statements)
+	return primary.sql(ctx, a, "create the database "+name, statements)
 }

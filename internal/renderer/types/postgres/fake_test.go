@@ -61,9 +61,10 @@ type fakeCluster struct {
 	leader  string
 	written int64 // position of the leader
 	config  object
-	extra   object            // further keys of GET /cluster
-	secret  string            // password of the REST API; empty for none
-	secrets map[string]string // per-server overrides of secret
+	extra   object                                   // further keys of GET /cluster
+	secret  string                                   // password of the REST API; empty for none
+	secrets map[string]string                        // per-server overrides of secret
+	sql     func(instance, statements string) string // returns the output of psql
 
 	// switches are the status codes that POST /switchover returns, in order; later requests succeed. Two special values break the
 	// connection instead: 0 performs the switchover first, and -1 doesn't.
@@ -81,6 +82,7 @@ type fakeCluster struct {
 func newCluster(t testing.TB, dialect int, names ...string) *fakeCluster {
 	f := &fakeCluster{t: t, dialect: dialect, leader: names[0], written: 1000, machines: map[string]*renderertest.Machine{}, extra: object{},
 		config: object{"ttl": 30, "loop_wait": 10, "synchronous_mode": true, "postgresql": object{"parameters": object{}}}}
+	f.sql = func(string, string) string { return "" }
 	for n, name := range names {
 		f.servers = append(f.servers, &server{name: name, timeline: 1, replayed: 1000, state: "running", sync: n == 1, host: fmt.Sprintf("10.0.0.%d", n+1)})
 	}
@@ -338,6 +340,10 @@ func (f *fakeCluster) machine(instance string) *renderertest.Machine {
 // Exec implements renderer.Machine.
 func (f *fakeCluster) Exec(ctx context.Context, instance string, post incus.ExecPost) (incus.ExecResult, error) {
 	m := f.machine(instance)
+	if len(post.Command) > 2 && post.Command[2] == asOwnerProgram && f.sql != nil {
+		statements, err := io.ReadAll(post.Stdin)
+		return incus.ExecResult{Stdout: []byte(f.sql(instance, string(statements)))}, err
+	}
 	if post.Command[0] == "python3" {
 		var ask struct{ URL, Method, Body, User, Secret string }
 		if err := json.NewDecoder(post.Stdin).Decode(&ask); err != nil && !errors.Is(err, io.EOF) {

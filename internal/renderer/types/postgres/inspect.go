@@ -2,8 +2,11 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -15,7 +18,8 @@ import (
 // anyLag disables the limit on replication lag. Outside of a rollout, a streaming standby counts as healthy even if it is slow.
 const anyLag = math.MaxInt
 
-// Inspect implements renderer.Inspector.
+// Inspect implements renderer.Inspector. It never marks a member as Expendable: two servers can each open a timeline with the same number, even at the same
+// position, so a standby that seems to be behind may have writes that the primary lacks.
 func (r Renderer) Inspect(ctx context.Context, c renderer.Cluster) renderer.Inspection {
 	if !managed(c.App) {
 		return renderer.Inspection{}
@@ -25,7 +29,7 @@ func (r Renderer) Inspect(ctx context.Context, c renderer.Cluster) renderer.Insp
 
 	v, primary, err := r.findPrimary(ctx, c, p)
 	if err != nil {
-		return renderer.Inspection{Outage: err}
+		return renderer.Inspection{Outage: fmt.Errorf("%w. %s", err, forceAdvice(c.App))}
 	}
 
 	found := renderer.Inspection{Members: map[string]renderer.Member{}}
@@ -36,7 +40,14 @@ func (r Renderer) Inspect(ctx context.Context, c renderer.Cluster) renderer.Insp
 			found.Members[peer.Instance] = r.inspectStandby(ctx, v, p.forTarget(peer.Target), primary)
 		}
 	}
+
 	found.Risks, found.Warnings = inspectSlots(ctx, c.App, inside{c.Machine, primary.Name})
+	own, _ := p.forMember(primary).status(ctx) // findPrimary has read it
+	if config, err := p.forMember(primary).config(ctx); err == nil {
+		healthy := slices.DeleteFunc(slices.Collect(maps.Values(found.Members)), func(m renderer.Member) bool { return m.Condition != renderer.Healthy })
+		maps.Copy(found.Risks, patroniRisks(c.App, v, config, own, primary.Name, len(healthy) >= c.App.Replicas))
+		maps.Copy(found.Risks, serverRisks(ctx, c.App, inside{c.Machine, primary.Name}, config))
+	}
 	return found
 }
 
@@ -48,7 +59,10 @@ func (r Renderer) findPrimary(ctx context.Context, c renderer.Cluster, p patroni
 		own := p.forTarget(peer.Target)
 		current, err := own.status(ctx)
 		if err == nil && !current.writer() {
-			err = fmt.Errorf("%s has the role %q and the state %q", peer.Instance, current.Role, current.State)
+			var s standby
+			if s, err = readStandby(ctx, p, peer); err == nil {
+				err = errors.New(s.String())
+			}
 		}
 		if err != nil {
 			causes = append(causes, err.Error())
@@ -82,7 +96,6 @@ func (r Renderer) inspectStandby(ctx context.Context, v view, p patroni, leader 
 	isOnTimeline := statusErr == nil && own.State == "running" && !own.writer() && own.Timeline == primary.Timeline
 	if isOnTimeline {
 		m.Lag = new(max(primary.Xlog.Location-own.Xlog.Replayed, 0))
-		m.Expendable = max(own.Xlog.Received, own.Xlog.Replayed) <= primary.Xlog.Location
 	}
 
 	isCloning := strings.HasPrefix(listed.State, "creating replica")

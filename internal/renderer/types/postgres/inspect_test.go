@@ -1,31 +1,25 @@
 package postgres
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"testing"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// answersSlotsQuery makes psql print a text.
-func (f *fakeCluster) answersSlotsQuery(text string) {
-	f.asks = func(string, []string) (incus.ExecResult, bool) { return incus.ExecResult{Stdout: []byte(text)}, true }
-}
-
-// machineWithoutInput hides the SQL from the fake, which would mistake any input to Python for a request to Patroni.
-type machineWithoutInput struct{ *fakeCluster }
-
-func (m machineWithoutInput) Exec(ctx context.Context, instance string, post incus.ExecPost) (incus.ExecResult, error) {
-	post.Stdin = strings.NewReader("")
-	return m.fakeCluster.Exec(ctx, instance, post)
+// answers makes psql print a text for one query, and nothing for the others.
+func (f *fakeCluster) answers(query, text string) {
+	f.sql = func(_, statements string) string {
+		if statements == query {
+			return text
+		}
+		return ""
+	}
 }
 
 func (f *fakeCluster) inspect(a renderer.App) renderer.Inspection {
 	c := f.cluster(a, "")
-	c.Machine = machineWithoutInput{f}
 	for n := range c.Peers {
 		c.Peers[n].Running = true // also if its Patroni is down
 	}
@@ -35,30 +29,29 @@ func (f *fakeCluster) inspect(a renderer.App) renderer.Inspection {
 func TestOnlyAStandbyThatCannotRecoverIsBroken(t *testing.T) {
 	t.Parallel()
 	for name, row := range map[string]struct {
-		change     func(f *fakeCluster, s *server)
-		want       renderer.Condition
-		expendable bool
+		change func(f *fakeCluster, s *server)
+		want   renderer.Condition
 	}{
-		"streams":                {func(*fakeCluster, *server) {}, renderer.Healthy, true},
-		"is slow":                {func(_ *fakeCluster, s *server) { s.replayed = 1 }, renderer.Healthy, true},
-		"is being cloned":        {func(_ *fakeCluster, s *server) { s.state = "creating replica" }, renderer.CatchingUp, false},
-		"follows a failover":     {func(_ *fakeCluster, s *server) { s.timeline = 0 }, renderer.CatchingUp, false},
-		"lacks WAL":              {func(_ *fakeCluster, s *server) { s.cutOff, s.replayed = true, 1 }, renderer.Broken, true},
-		"is ahead":               {func(_ *fakeCluster, s *server) { s.cutOff, s.replayed = true, 2000 }, renderer.Broken, false},
-		"has another timeline":   {func(_ *fakeCluster, s *server) { s.cutOff, s.timeline = true, 7 }, renderer.Broken, false},
-		"still takes writes":     {func(_ *fakeCluster, s *server) { s.cutOff, s.writes = true, true }, renderer.Broken, false},
-		"doesn't start":          {func(_ *fakeCluster, s *server) { s.state = "start failed" }, renderer.Broken, false},
-		"has no Patroni":         {func(_ *fakeCluster, s *server) { s.down, s.state = true, "" }, renderer.Broken, false},
-		"doesn't reach etcd":     {func(_ *fakeCluster, s *server) { s.state = "" }, renderer.Failing, false},
-		"is in a paused cluster": {func(f *fakeCluster, s *server) { s.cutOff, f.extra["pause"] = true, true }, renderer.Failing, true},
+		"streams":                {func(*fakeCluster, *server) {}, renderer.Healthy},
+		"is slow":                {func(_ *fakeCluster, s *server) { s.replayed = 1 }, renderer.Healthy},
+		"is being cloned":        {func(_ *fakeCluster, s *server) { s.state = "creating replica" }, renderer.CatchingUp},
+		"follows a failover":     {func(_ *fakeCluster, s *server) { s.timeline = 0 }, renderer.CatchingUp},
+		"lacks WAL":              {func(_ *fakeCluster, s *server) { s.cutOff, s.replayed = true, 1 }, renderer.Broken},
+		"is ahead":               {func(_ *fakeCluster, s *server) { s.cutOff, s.replayed = true, 2000 }, renderer.Broken},
+		"has another timeline":   {func(_ *fakeCluster, s *server) { s.cutOff, s.timeline = true, 7 }, renderer.Broken},
+		"still takes writes":     {func(_ *fakeCluster, s *server) { s.cutOff, s.writes = true, true }, renderer.Broken},
+		"doesn't start":          {func(_ *fakeCluster, s *server) { s.state = "start failed" }, renderer.Broken},
+		"has no Patroni":         {func(_ *fakeCluster, s *server) { s.down, s.state = true, "" }, renderer.Broken},
+		"doesn't reach etcd":     {func(_ *fakeCluster, s *server) { s.state = "" }, renderer.Failing},
+		"is in a paused cluster": {func(f *fakeCluster, s *server) { s.cutOff, f.extra["pause"] = true, true }, renderer.Failing},
 	} {
 		f := newCluster(t, 4, "a", "b", "c")
-		f.answersSlotsQuery("100\n")
+		f.answers(slotsQuery, "100\n")
 		row.change(f, f.server("c"))
 
 		found := f.inspect(newApp(t, nil))
-		if got := found.Members["c"]; found.Outage != nil || got.Condition != row.want || got.Expendable != row.expendable {
-			t.Errorf("a standby that %s: got %+v (%v), want the condition %d and expendable = %t", name, got, found.Outage, row.want, row.expendable)
+		if got := found.Members["c"]; found.Outage != nil || got.Condition != row.want || got.Expendable {
+			t.Errorf("a standby that %s: got %+v (%v), want the condition %d, and its data kept", name, got, found.Outage, row.want)
 		}
 		if roles := found.Members["a"].Role + ", " + found.Members["b"].Role; roles != "primary, sync standby" {
 			t.Errorf("a standby that %s: the other roles are %s", name, roles)
@@ -92,7 +85,7 @@ func TestSlotsAreWatched(t *testing.T) {
 			settings[slotLimitSetting] = row.limit
 		}
 		f := newCluster(t, 4, "a", "b", "c")
-		f.answersSlotsQuery(row.output)
+		f.answers(slotsQuery, row.output)
 
 		if found := f.inspect(newApp(t, map[string]any{"postgresql": settings})); len(found.Risks) != row.risks || len(found.Warnings) != row.warnings {
 			t.Errorf("%q: got %v and %v", row.output, found.Risks, found.Warnings)

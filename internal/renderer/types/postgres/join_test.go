@@ -172,7 +172,7 @@ func TestWrongReplicationPasswordEndsJoin(t *testing.T) {
 	for _, forming := range []bool{false, true} { // forming is true for a new App on the volumes of an earlier App
 		c := f.cluster(a, "db-1-g1")
 		c.Forming = forming
-		if err := f.renderer().Join(t.Context(), c); err == nil || !strings.Contains(err.Error(), "ALTER ROLE") {
+		if err := f.renderer().Join(t.Context(), c); err == nil || !strings.Contains(err.Error(), "increase secrets_wo_version") {
 			t.Errorf("forming %t: %v", forming, err)
 		}
 	}

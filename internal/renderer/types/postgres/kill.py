@@ -1,4 +1,4 @@
-# Kills Patroni with SIGKILL, so that it can't stop PostgreSQL. The image's init then restarts Patroni.
+# Sends a signal to the Patroni whose configuration is in the given folder. After SIGKILL, Patroni can't stop PostgreSQL, and the image's init restarts it.
 import os, signal, sys
 
 found = []
@@ -10,10 +10,10 @@ for pid in filter(str.isdigit, os.listdir("/proc")):
         continue
     if sys.argv[1].encode() in words and any(os.path.basename(w) == b"patroni" for w in words[:2]):
         found.append(int(pid))
-if 1 in found:
+if 1 in found and sys.argv[2] == "SIGKILL":
     sys.exit("Patroni is process 1, so restarting it would stop the instance: the image needs an init that restarts Patroni")
 for pid in found:
     try:
-        os.kill(pid, signal.SIGKILL)
+        os.kill(pid, signal.Signals[sys.argv[2]])
     except OSError:
         pass

@@ -62,7 +62,8 @@ func (a answer) text() string {
 }
 
 // errSecret means that Patroni rejected the REST API password.
-var errSecret = errors.New(`the REST API of Patroni requires the password that the running instances use: set it with secrets_wo = { restapi = … }`)
+var errSecret = errors.New(`the REST API of Patroni requires the password that the running instances use: set it with secrets_wo = { restapi = … }, ` +
+	`or increase secrets_wo_version to change it`)
 
 // ask sends one request. A write may have taken effect even if ask returns an error.
 func (p patroni) ask(ctx context.Context, method, path string, body any, within time.Duration) (answer, error) {

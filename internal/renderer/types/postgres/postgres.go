@@ -30,6 +30,9 @@ var (
 	_ renderer.Seeder            = Renderer{}
 	_ renderer.Auditor           = Renderer{}
 	_ renderer.Inspector         = Renderer{}
+	_ renderer.Controlled        = Renderer{}
+	_ renderer.Elector           = Renderer{}
+	_ renderer.SecretChanger     = Renderer{}
 )
 
 // wait waits until d has passed or the context is done.
@@ -145,6 +148,14 @@ func (Renderer) Advise(a renderer.App) app.Warnings {
 
 // Ports implements renderer.Ports. It omits Patroni's port, because its connections need no draining.
 func (Renderer) Ports(a renderer.App) []int { return []int{a.Params.Int("port")} }
+
+// ControlPorts implements renderer.Controlled. A proxy asks Patroni which server is the primary.
+func (Renderer) ControlPorts(a renderer.App) []renderer.ControlPort {
+	if !managed(a) {
+		return nil
+	}
+	return []renderer.ControlPort{{Port: a.Params.Int("restapi_port"), ForClients: true}}
+}
 
 func atLeast(least time.Duration) func(any) error {
 	return func(v any) error {

@@ -20,8 +20,8 @@ const (
 	steadyMargin = 5 * time.Second
 )
 
-// errPaused means that an operator has paused the cluster or scheduled a switchover, so retrying is pointless.
-var errPaused = errors.New("manual action required")
+// errManual means that only an operator can remove the obstacle, such as a pause or a scheduled switchover, so retrying is pointless.
+var errManual = errors.New("manual action required")
 
 // Preflight implements renderer.Clustered. It waits if the problem may be temporary, such as a failover or a deleted
 // member that Patroni still lists.
@@ -33,7 +33,7 @@ func (r Renderer) Preflight(ctx context.Context, c renderer.Cluster, step render
 		if err == nil {
 			return nil
 		}
-		late := errors.Is(err, errPaused) || spent >= timeout
+		late := errors.Is(err, errManual) || spent >= timeout
 		if !late {
 			late = r.wait(ctx, steadyInterval) != nil
 		}
@@ -68,13 +68,16 @@ func (r Renderer) checkSteady(ctx context.Context, c renderer.Cluster, step rend
 		return err
 	}
 	if v.Paused {
-		return fmt.Errorf("%w: the cluster is paused, so Patroni would not replace a failed leader. Run patronictl -c %s resume %s in one of the instances", errPaused, configDir, scope(c.App))
+		return fmt.Errorf("%w: the cluster is paused, so Patroni would not replace a failed leader. Run patronictl -c %s resume %s in one of the instances", errManual, configDir, scope(c.App))
 	}
 	if s := v.Scheduled; s != nil {
 		return fmt.Errorf("%w: a switchover from %s to %s is scheduled for %s. Wait until it is done, or cancel it: run patronictl -c %s flush %s switchover in one of the instances",
-			errPaused, s.From, cmp.Or(s.To, "any standby"), s.At, configDir, scope(c.App))
+			errManual, s.From, cmp.Or(s.To, "any standby"), s.At, configDir, scope(c.App))
 	}
 	leader, err := v.leader()
+	if errors.Is(err, errNoLeader) {
+		return fmt.Errorf("%w. %s", err, forceAdvice(c.App))
+	}
 	if err != nil {
 		return err
 	}
@@ -87,6 +90,11 @@ func (r Renderer) checkSteady(ctx context.Context, c renderer.Cluster, step rend
 	}
 	if err := r.checkOthers(ctx, c, v, p, step); err != nil {
 		return err
+	}
+	if movesLeader := step == renderer.StepReplace || step != renderer.StepAdd && c.Self.Instance == leader.Name; movesLeader {
+		if err := checkSlotsAreListed(ctx, c.App, inside{c.Machine, leader.Name}, config); err != nil {
+			return err
+		}
 	}
 	return checkAfterStep(c, step, v, leader, isEnabled(config["synchronous_mode"]))
 }

@@ -16,13 +16,27 @@ func (r Renderer) Promote(ctx context.Context, h renderer.Handover) error {
 	if !managed(h.App) || h.App.Alone {
 		return nil
 	}
-	if err := r.promote(ctx, h); err != nil || !h.Last {
+	if err := r.promote(ctx, h); err != nil {
+		return err
+	}
+	if err := r.resumeRewinds(ctx, h.App, h.Look, h.Peers, h.App.Replicas); err != nil || !h.Last {
 		return err
 	}
 	if err := r.limitSlots(ctx, h.App, patroniOf(h.App, h.Look, h.Green)); err != nil {
 		return fmt.Errorf("could not set %s: %w", slotLimitSetting, err)
 	}
-	return ensureDatabase(ctx, h)
+	if !h.App.Params.Has("database") {
+		return nil
+	}
+	v, _, err := switchover{Renderer: r, Handover: h}.look(ctx)
+	if err != nil {
+		return err
+	}
+	leader, err := v.leader()
+	if err != nil {
+		return err
+	}
+	return ensureDatabase(ctx, h.App, inside{h.Machine, leader.Name})
 }
 
 func (r Renderer) promote(ctx context.Context, h renderer.Handover) error {
@@ -171,11 +185,14 @@ func (s switchover) switchOver(ctx context.Context) error {
 			continue
 		}
 		candidate, err := s.candidate(ctx, v)
+		if errors.Is(err, errManual) {
+			return s.failedSwitchover(err)
+		}
 		if err != nil {
 			said = err
 			continue
 		}
-		got, err := s.ask(ctx, from, candidate)
+		got, err := s.patroni.forTarget(s.Blue).ask(ctx, "POST", "/switchover", object{"leader": from, "candidate": candidate}, switchoverTimeout)
 		switch {
 		case errors.Is(err, errSecret):
 			return s.failedSwitchover(err)
@@ -193,19 +210,6 @@ func (s switchover) switchOver(ctx context.Context) error {
 		}
 	}
 	return s.failedSwitchover(said)
-}
-
-// ask sends the switchover request to the old leader. If the password is rejected, it tries the new instance, because this
-// update may be changing the password.
-func (s switchover) ask(ctx context.Context, from, candidate string) (answer, error) {
-	request := func(t renderer.Target) (answer, error) {
-		return s.patroni.forTarget(t).ask(ctx, "POST", "/switchover", object{"leader": from, "candidate": candidate}, switchoverTimeout)
-	}
-	got, err := request(s.Blue)
-	if errors.Is(err, errSecret) {
-		return request(s.Green)
-	}
-	return got, err
 }
 
 // moved waits for a new leader and returns its name, or false if the leader doesn't change. notBegun means that Patroni
@@ -256,6 +260,15 @@ func (s switchover) candidate(ctx context.Context, v view) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	primary := inside{s.Machine, s.Blue.Instance}
+	if err := checkSlotsAreListed(ctx, s.App, primary, config); err != nil {
+		return "", err
+	}
+	slots, err := logicalSlots(ctx, s.App, primary)
+	if err != nil {
+		return "", err
+	}
+
 	why := []error{errors.New("no standby can become the leader")}
 	for _, t := range append([]renderer.Target{s.Green}, targets(s.Peers, s.Green.Instance)...) {
 		if t.Instance == s.Blue.Instance {
@@ -266,6 +279,9 @@ func (s switchover) candidate(ctx context.Context, v view) (string, error) {
 			continue
 		}
 		err := s.checkMember(ctx, v, s.patroni.forTarget(t), 0)
+		if err == nil {
+			err = checkHasSlots(ctx, s.App, inside{s.Machine, t.Instance}, slots)
+		}
 		if err == nil {
 			return t.Instance, nil
 		}

@@ -163,16 +163,6 @@ func TestWrongAPIPasswordIsReportedAtOnce(t *testing.T) {
 	}
 }
 
-func TestSwitchoverWorksWhileAPIPasswordChanges(t *testing.T) {
-	f := newCluster(t, 4, "db-0-g0", "db-0-g1")
-	f.secret, f.secrets = "old", map[string]string{"db-0-g1": "new"}
-	a := newApp(t, nil)
-	a.Secrets["restapi"] = "new"
-	if err := promote(t, f, a, "db-0-g0", "db-0-g1"); err != nil || f.leader != "db-0-g1" {
-		t.Errorf("%v, the leader is %s", err, f.leader)
-	}
-}
-
 func TestSingleServerAppliesNewSettings(t *testing.T) {
 	f := newCluster(t, 4, "db-g1")
 	f.config["postgresql"] = object{"parameters": object{"max_connections": "100", "wal_level": "logical"}}

@@ -308,7 +308,7 @@ func (l reload) restartWith(ctx context.Context, f renderer.File) error {
 	if err := l.inside.write(ctx, f); err != nil {
 		return err
 	}
-	if _, err := l.inside.run(ctx, "restart Patroni", []string{"python3", "-c", killProgram, configDir}, ""); err != nil {
+	if _, err := l.inside.run(ctx, "restart Patroni", []string{"python3", "-c", killProgram, configDir, "SIGKILL"}, ""); err != nil {
 		return err
 	}
 	var err error

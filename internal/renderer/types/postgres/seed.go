@@ -72,7 +72,7 @@ func (r Renderer) Found(ctx context.Context, c renderer.Cluster) error {
 		return err
 	}
 	primary := patroniOf(c.App, c.Prober, first.Target)
-	if err := r.awaitPrimary(ctx, primary); err != nil {
+	if err := r.awaitPrimary(ctx, c.Machine, primary); err != nil {
 		return err
 	}
 	if err := setPasswords(ctx, c.App, inside{c.Machine, first.Instance}); err != nil {
@@ -113,11 +113,13 @@ func (r Renderer) keepOnlyFirstData(ctx context.Context, c renderer.Cluster, fir
 
 	// Patroni starts as soon as the file startPath exists, so the script below deletes nothing in that case.
 	for _, peer := range c.Running() {
-		outdated := dataDir(c.App)
+		script := `[ -e "$1" ] || rm -rf -- "$2"`
 		if peer.Instance == first.Instance {
-			outdated += "/patroni.dynamic.json" // Patroni would prefer this file to the configured settings
+			// Patroni would prefer patroni.dynamic.json to the configured settings. The replication slots belong to the former cluster's subscribers,
+			// and PostgreSQL doesn't start with a logical one unless wal_level allows it.
+			script = `[ -e "$1" ] || rm -rf -- "$2/patroni.dynamic.json" "$2"/pg_replslot/*`
 		}
-		_, err := inside{c.Machine, peer.Instance}.sh(ctx, "delete "+outdated, `[ -e "$1" ] || rm -rf -- "$2"`, startPath, outdated)
+		_, err := inside{c.Machine, peer.Instance}.sh(ctx, "delete outdated data", script, startPath, dataDir(c.App))
 		if err != nil {
 			return err
 		}
@@ -125,9 +127,12 @@ func (r Renderer) keepOnlyFirstData(ctx context.Context, c renderer.Cluster, fir
 	return nil
 }
 
-// awaitPrimary waits until a server has recovered its data and accepts writes.
-func (r Renderer) awaitPrimary(ctx context.Context, p patroni) error {
-	for {
+// failedStarts is how many checks may find that PostgreSQL has failed to start. Patroni tries again every loop_wait.
+const failedStarts = 60
+
+// awaitPrimary waits until a server has recovered its data and accepts writes. An error quotes the server's log, which a rollback deletes.
+func (r Renderer) awaitPrimary(ctx context.Context, machine renderer.Machine, p patroni) error {
+	for failures := 0; ; {
 		current, err := p.status(ctx)
 		if err == nil && current.writer() {
 			return nil
@@ -135,11 +140,28 @@ func (r Renderer) awaitPrimary(ctx context.Context, p patroni) error {
 		if err == nil {
 			err = fmt.Errorf("the state of PostgreSQL is %q, and its role is %q", current.State, current.Role)
 		}
+		if current.State == "start failed" {
+			failures++
+		}
 
-		if waitErr := r.wait(ctx, checkInterval); waitErr != nil {
-			return fmt.Errorf("%s has not become the primary: %w", p.target.Instance, errors.Join(context.Cause(ctx), err))
+		if failures >= failedStarts || r.wait(ctx, checkInterval) != nil {
+			return fmt.Errorf("%s has not become the primary: %w%s", p.target.Instance, errors.Join(context.Cause(ctx), err),
+				lastErrors(ctx, inside{machine, p.target.Instance}))
 		}
 	}
+}
+
+// lastErrors returns the last distinct errors of Patroni and PostgreSQL as a paragraph for an error message, or "" if there are none.
+func lastErrors(ctx context.Context, i inside) string {
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
+	defer stop()
+	const script = `{ tail -n 500 /var/log/patroni.log; journalctl -q -n 500 -u patroni; } 2>/dev/null |
+		grep -oE '(FATAL|PANIC|ERROR|HINT): .*' | grep -v 'the database system is' | awk '!seen[$0]++' | tail -n 8`
+	text, _ := i.sh(ctx, "read the log", script)
+	if text == "" {
+		return ""
+	}
+	return "\n\nIts log has these errors:\n" + strings.TrimSpace(text)
 }
 
 // createRolesSQL creates the roles that Patroni itself creates only in a new database. Data that comes from a server without Patroni lacks them.
@@ -159,5 +181,5 @@ func setPasswords(ctx context.Context, a renderer.App, primary inside) error {
 		}
 		fmt.Fprintf(&statements, "alter role %s password '%s';\n", login[0], verifier)
 	}
-	return primary.sql(ctx, a, "set the passwords of the restored database", statements.String())
+	return primary.sql(ctx, a, "set the passwords", statements.String())
 }

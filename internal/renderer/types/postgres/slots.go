@@ -62,14 +62,14 @@ func addSlotLimit(ctx context.Context, a renderer.App, p patroni) error {
 const slotsQuery = `select setting from pg_settings where name = '` + slotLimitSetting + `';
 select slot_name || ' ' || pg_wal_lsn_diff(pg_current_wal_lsn(), restart_lsn) from pg_replication_slots where restart_lsn is not null;`
 
-// inspectSlots returns a risk for each slot that retains more than half of the limit, and a warning if there is no limit. It returns nothing if the query
+// inspectSlots returns a risk for each slot that retains more than half of the limit, and a warning if there is no limit. It finds nothing if the query
 // fails.
 func inspectSlots(ctx context.Context, a renderer.App, primary inside) (risks map[string]string, warnings app.Warnings) {
 	text, err := primary.run(ctx, "read the replication slots", psql(a, socketDir), slotsQuery)
 	first, slots, _ := strings.Cut(text, "\n")
 	var limit int64
 	if _, scanErr := fmt.Sscan(first, &limit); err != nil || scanErr != nil {
-		return nil, nil
+		return map[string]string{}, nil
 	}
 
 	if limit < 0 {

@@ -31,6 +31,7 @@ type member struct {
 	Timeline       int64           `json:"timeline"`
 	Lag            lag             `json:"lag"`
 	PendingRestart json.RawMessage `json:"pending_restart"`
+	Tags           object          `json:"tags"`
 }
 
 // lag is how far a standby is behind the leader, as Patroni last recorded it.
@@ -116,6 +117,7 @@ type status struct {
 		State string `json:"state"`
 	} `json:"replication"`
 	PendingRestart bool `json:"pending_restart"`
+	IsFailsafe     bool `json:"failsafe_mode_is_active"`
 }
 
 // writer reports whether the server accepts writes.

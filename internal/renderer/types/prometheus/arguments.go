@@ -19,7 +19,6 @@ func arguments(a renderer.App) []string {
 		"--storage.tsdb.path=" + data.Path,
 		"--storage.tsdb.retention.time=" + a.Params.String("retention"),
 		fmt.Sprintf("--web.listen-address=:%d", a.Params.Int("port")),
-		"--web.enable-lifecycle",
 	}
 	return append(ours, a.Params.Strings("args")...)
 }
@@ -39,7 +38,7 @@ func plain(text string) bool {
 
 // setBy maps each flag that is not allowed in the args parameter to an explanation for the user.
 var setBy = map[string]string{
-	"--config.file": "the provider sets it", "--web.enable-lifecycle": "the provider sets it", "--web.listen-address": "set port instead",
+	"--config.file": "the provider sets it", "--web.listen-address": "set port instead",
 	"--storage.tsdb.path": "the provider sets it to the path of the volume \"data\"", "--storage.tsdb.retention.time": "set retention instead", "--storage.tsdb.retention": "set retention instead",
 }
 

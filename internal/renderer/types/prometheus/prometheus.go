@@ -38,11 +38,8 @@ const (
 	Volume = "data"
 )
 
-// Endpoints of Prometheus's web server (https://prometheus.io/docs/prometheus/latest/management_api/).
-const (
-	readyPath  = "/-/ready"
-	reloadPath = "/-/reload"
-)
+// readyPath is Prometheus's endpoint for health checks (https://prometheus.io/docs/prometheus/latest/management_api/).
+const readyPath = "/-/ready"
 
 // Type implements renderer.Renderer.
 func (Renderer) Type() renderer.Type {
@@ -50,9 +47,8 @@ func (Renderer) Type() renderer.Type {
 		Name: "prometheus", Versions: version.Prometheus,
 		Description: "The Prometheus monitoring server. The App needs a volume named `" + Volume + "` for the time series, usually at `/prometheus`. " +
 			"Prometheus reloads a changed `config` without a restart.\n\n" +
-			"An instance is healthy when `" + readyPath + "` returns status 200 on `port`. " +
-			"Anyone who can reach `port` can also reload and stop Prometheus, because `--web.enable-lifecycle` is set.",
-		Image: "Use the official container image, such as `prom/prometheus:v3.5.0`. " +
+			"An instance is healthy when `" + readyPath + "` returns status 200 on `port`.",
+		Image: "Use the official container image, such as `prom/prometheus:v3.5.0`. A reload needs a shell, which the tags with `-distroless` lack. " +
 			"A system image must start Prometheus with the arguments in the variable `ARGS` " +
 			"from `" + ArgumentsPath + "`, as Debian's package does. It must also make Prometheus's user the owner of the volume at boot, because new volumes belong to root.",
 		Class: app.ExclusiveHolder, UnusedVolumes: []string{"/prometheus"},
@@ -121,9 +117,9 @@ func explain(ctx context.Context, look renderer.Prober, t renderer.Target, probe
 
 func check(path string) []string { return []string{"promtool", "check", "config", path} }
 
-// Reload implements renderer.Reloader.
+// Reload implements renderer.Reloader. It uses a signal, because the flag that enables /-/reload would also let anyone stop Prometheus.
 func (Renderer) Reload(ctx context.Context, machine renderer.Machine, a renderer.App, instance string, spec renderer.Spec) error {
-	server := daemon.Web{Program: "prometheus", Port: a.Params.Int("port"), Path: reloadPath, Check: check}
+	server := daemon.Web{Program: "prometheus", Port: a.Params.Int("port"), Metric: "prometheus_config_last_reload", Check: check}
 	for _, f := range spec.InPlace.Files {
 		if err := server.Reload(ctx, machine, instance, f); err != nil {
 			return err

@@ -125,12 +125,12 @@ func rejectsInvalidConfigurationWithoutPromtool(t *testing.T, c *renderertest.Co
 	for _, config := range []string{job("new") + "nonsense: 1\n", job("new")} {
 		next := prometheusApp(t, map[string]any{"config": config})
 		file := renderertest.Desired(t, r, next).InPlace.Files[0]
-		err := daemon.Web{Program: "prometheus", Port: 9090, Path: reloadPath}.Reload(t.Context(), c, c.Target.Instance, file)
+		err := daemon.Web{Program: "prometheus", Port: 9090, Metric: "prometheus_config_last_reload"}.Reload(t.Context(), c, c.Target.Instance, file)
 		refused, want := errors.Is(err, daemon.ErrRefused), "old"
 		if config == job("new") {
 			want = "new"
 		}
-		if refused != (want == "old") || refused && !strings.Contains(err.Error(), "field nonsense not found") {
+		if refused != (want == "old") || refused && !strings.Contains(err.Error(), "the log of prometheus has the cause") {
 			t.Errorf("%v", err)
 		}
 		if got := status(t, c, "config")["yaml"]; !strings.Contains(got, "job_name: "+want+"\n") {

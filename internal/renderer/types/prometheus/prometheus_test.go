@@ -48,10 +48,10 @@ func TestCommandLineIsWrittenToFile(t *testing.T) {
 		path   string
 		want   string
 	}{
-		"defaults": {nil, "/var/lib/prometheus", "--storage.tsdb.path=/var/lib/prometheus --storage.tsdb.retention.time=15d --web.listen-address=:9090 --web.enable-lifecycle\"\n"},
+		"defaults": {nil, "/var/lib/prometheus", "--storage.tsdb.path=/var/lib/prometheus --storage.tsdb.retention.time=15d --web.listen-address=:9090\"\n"},
 		"all": {
 			map[string]any{"retention": "1y", "port": 9091, "args": []any{"--storage.tsdb.retention.size=8GB", "--enable-feature=exemplar-storage"}}, "/tsdb",
-			"--storage.tsdb.path=/tsdb --storage.tsdb.retention.time=1y --web.listen-address=:9091 --web.enable-lifecycle --storage.tsdb.retention.size=8GB --enable-feature=exemplar-storage\"\n",
+			"--storage.tsdb.path=/tsdb --storage.tsdb.retention.time=1y --web.listen-address=:9091 --storage.tsdb.retention.size=8GB --enable-feature=exemplar-storage\"\n",
 		},
 	}
 	r := Renderer{}
@@ -96,7 +96,6 @@ func TestInvalidParametersAreReported(t *testing.T) {
 		"quoted":                  {args(`--a="b"`), good, "params.args", "--name=value"},
 		"shell expansion":         {args("--a=$(b)"), good, "params.args", "--name=value"},
 		"reserved argument":       {args("--web.cors.origin=x", "--storage.tsdb.retention.time=1d"), good, "params.args", "set retention"},
-		"lifecycle":               {args("--no-web.enable-lifecycle"), good, "params.args", "the provider sets it"},
 		"no volume":               {nil, nil, "volumes", `add volumes = { data = { path = "/prometheus"`},
 		"other volume":            {nil, volume(func(v *renderer.Volume) { v.Name = "tsdb" }), "volumes", `needs a volume named "data"`},
 		"shared volume":           {nil, volume(func(v *renderer.Volume) { v.Shared, v.ShareSafe = true, "sure" }), "volumes", "remove shared"},

@@ -196,6 +196,11 @@ func (b Builder) build(ctx context.Context, recipe Recipe, directory string) (Im
 			return Image{}, err
 		}
 	}
+	if len(recipe.GoPrograms) > 0 {
+		if err := compileGoPrograms(ctx, root, recipe.GoPrograms); err != nil {
+			return Image{}, err
+		}
+	}
 	if recipe.Conda != "" {
 		if err := b.addConda(ctx, root, recipe.Conda); err != nil {
 			return Image{}, err

@@ -46,6 +46,7 @@ func Officials() []Recipe {
 		officialPostgres("17.5"),
 		officialPostgres("17.6"),
 		officialPostgres("17.7").failing("/usr/local/bin/docker-entrypoint.sh", "database files are incompatible with server"),
+		currentEtcd(),
 		officialEtcd("v3.5.16", "/usr/bin/etcd"),
 		officialEtcd("v3.5.17", "/usr/bin/etcd"),
 		officialEtcd("v3.5.18", "/usr/bin/etcdctl"), // doesn't start, because it isn't etcd

@@ -46,6 +46,8 @@ type Recipe struct {
 	Systemd bool `json:",omitempty"`
 	// Module, if set, is a Go program (PACKAGE@VERSION) to install in /usr/bin. BuildAll skips such images, because they take minutes.
 	Module string `json:",omitempty"`
+	// GoPrograms are Go programs (PACKAGE@VERSION) to compile into /usr/local/bin, by name. Unlike with Module, their go.mod may have replacements.
+	GoPrograms map[string]string `json:",omitempty"`
 	// Conda, if set, is a program of conda-forge (NAME=VERSION) to install in /usr/bin. Only BuildMatching builds such an image.
 	Conda string `json:",omitempty"`
 	// NPM, if set, is a package of npm (NAME@VERSION) to install in /usr/src/NAME. Only BuildMatching builds such an image.

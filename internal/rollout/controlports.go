@@ -1,0 +1,117 @@
+package rollout
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/portfilter"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/controlport"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
+)
+
+// This file decides when the filters of control ports are updated; see package controlport. A new instance is admitted as soon as it has an address, by
+// its own cluster and by its upstreams. Deleted instances are removed at the end of the apply.
+
+func (e *Engine) portFilters(name string) portfilter.Updater {
+	return portfilter.Updater{Incus: e.Incus, Instances: e.Instances(), App: name}
+}
+
+func (e *Engine) updatePortFilters(ctx context.Context, u portfilter.Updater, ports portfilter.Choice) error {
+	return e.newUpstreams().WithShortLock(ctx, "control-ports", u.App, func(ctx context.Context) error {
+		return retry.WhileTemporary(ctx, e.Clock, func() error { return u.Update(ctx, ports) })
+	})
+}
+
+// hasPortFilter reports whether the App closes control ports, according to a list of the project's instances.
+func hasPortFilter(all inventory.Project, name string) bool {
+	return slices.ContainsFunc(all.OfApp(name), func(raw incus.Instance) bool { return raw.Config[app.KeyControlPorts] != "" })
+}
+
+// updateUpstreamFilters lets the named upstreams admit exactly their present clients, and the instances of client if it is about to use them.
+func (e *Engine) updateUpstreamFilters(ctx context.Context, all inventory.Project, upstreams []string, client renderer.App) (err error) {
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(upstreams))) {
+		if hasPortFilter(all, name) {
+			u := e.portFilters(name)
+			u.Client, u.Uses = client.Name, client.Uses()
+			err = errors.Join(err, e.updatePortFilters(ctx, u, portfilter.Unchanged))
+		}
+	}
+	return err
+}
+
+func (r *run) controlPorts() []renderer.ControlPort {
+	return controlport.PortsOf(r.kind, r.want.App, r.want.Endpoint)
+}
+
+// admitNew lets a new instance reach the control ports of its cluster and of its upstreams, and closes its own. The software of a member starts only when
+// it joins, and so never runs without the filter.
+func (r *run) admitNew(ctx context.Context, rep *replica) error {
+	upstreams := r.want.App.Named()
+	isClient := !r.want.App.IsService() && slices.ContainsFunc(upstreams, func(name string) bool { return hasPortFilter(r.seen.Project, name) })
+	if rep.admittedAs == rep.next.Name || !isClient && len(r.controlPorts()) == 0 {
+		return nil
+	}
+	if err := r.checker.AwaitAddress(ctx, &rep.next, rep.deadline); err != nil {
+		return err
+	}
+
+	if ports := r.controlPorts(); len(ports) > 0 {
+		if err := r.updatePortFilters(ctx, r.portFilters(r.appName), portfilter.AtLeast(ports)); err != nil {
+			return err
+		}
+	}
+	rep.admittedAs = rep.next.Name
+	return r.updateUpstreamFilters(ctx, r.seen.Project, upstreams, r.want.App)
+}
+
+// tightenAccess ends an apply, whether it has succeeded or not. Afterwards, the App's control ports and its upstreams admit only the instances that
+// exist. A failure is only a warning, because the next plan shows what remains.
+func (r *run) tightenAccess(ctx context.Context, outcome error) {
+	if r.want.App.IsService() || r.plan.Empty() || errors.Is(outcome, lease.ErrLost) {
+		return
+	}
+	ctx, stop := retry.Detached(ctx, retry.FollowersTimeout)
+	defer stop()
+	r.revokeAccess(ctx, r.seen, r.want.App.Named(), r.warn)
+
+	choice := portfilter.Exactly(r.controlPorts())
+	if outcome != nil { // the members may have the former ports or the new ones
+		choice = portfilter.Unchanged
+	}
+	if len(r.controlPorts()) == 0 && !hasPortFilter(r.seen.Project, r.appName) {
+		return
+	}
+	if err := r.updatePortFilters(ctx, r.portFilters(r.appName), choice); err != nil {
+		r.warn("Control ports not updated", "%s. Apply again.", err)
+	}
+	if !portfilter.AllowsHook(r.site.Rules) {
+		r.warn("Control ports reopen at a restart", "the project forbids the hook that closes them when an instance starts. "+
+			"Set restricted.containers.lowlevel = allow in the project, and apply.")
+	}
+}
+
+// MarkUnguarded sets Unguarded on the App's instances if an apply has to change who reaches its control ports, or which instances reach its upstreams in
+// stacks. It marks nothing if it can't tell.
+func (e *Engine) MarkUnguarded(ctx context.Context, want plan.DesiredState, seen inventory.App) {
+	kind, err := e.Types.Get(want.App.Type)
+	if err != nil {
+		return
+	}
+	changes, _ := e.portFilters(seen.Name).Outdated(ctx, seen.Project, portfilter.Exactly(controlport.PortsOf(kind, want.App, want.Endpoint)))
+	for _, c := range changes {
+		if _, i := seen.Find(c.Member.Name); i != nil {
+			i.Unguarded = true
+		}
+	}
+	if i := seen.First(); i != nil && network.HasOutdatedAccess(ctx, e.Incus, seen.Project, seen.Name) {
+		i.Unguarded = true
+	}
+}
