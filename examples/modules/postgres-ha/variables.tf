@@ -45,7 +45,7 @@ variable "passwords" {
 }
 
 variable "passwords_version" {
-  description = "Increase this to roll out changed passwords."
+  description = "Increase this after you have changed passwords. The running servers get them without a restart."
   type        = number
   default     = 1
 }

@@ -25,7 +25,7 @@ var exampleUpdates = map[string]struct{ old, new, strategy string }{
 	"agent":               {"agent/1.0.0", "agent/1.1.0", "blue-green"},
 	"alloy":               {`level = "info"`, `level = "warn"`, "in-place"},
 	"caddy":               {"hello", "changed", "in-place"},
-	"etcd":                {"etcd:v3.5.16", "etcd:v3.5.17", "quorum"},
+	"etcd":                {"etcd:v3.7.5", "etcd:v3.7.6", "quorum"},
 	"generic-stateful":    {"server:1.34.3", "server:1.35.0", "recreate"},
 	"generic-stateless":   {"v1.10.3", "v1.10.4", "blue-green"},
 	"haproxy":             {"haproxy:3.0.11", "haproxy:3.0.12", "blue-green"},
@@ -138,7 +138,7 @@ var systemImages = strings.NewReplacer(
 	"prom/prometheus:v3.5.0", "prometheus/bookworm", "prom/prometheus:v3.5.1", "prometheus/trixie",
 	"vaultwarden/server:1.34.3", "vaultwarden/1.34.3", "vaultwarden/server:1.35.0", "vaultwarden/1.35.0",
 	"traefik/whoami:v1.10.3", "web/1.0.0", "traefik/whoami:v1.10.4", "web/1.1.0",
-	"quay.io/coreos/etcd:v3.5.16", "etcd/trixie", "quay.io/coreos/etcd:v3.5.17", "etcd/forky",
+	"quay.io/coreos/etcd:v3.7.5", "etcd/trixie", "quay.io/coreos/etcd:v3.7.6", "etcd/forky",
 )
 
 // withImages imports the lab images that config uses, and rewrites their names in config to include the software version: "etcd/trixie"

@@ -408,7 +408,7 @@ func (s operatedSite) updatesEachPart() {
 		s.choose("1.0.1", sitePostgres)
 	})
 	update("PostgreSQL", func() { s.choose("1.0.1", renamed("postgres/trixie", "17.99")) })
-	update("etcd", replaced("quay.io/coreos/etcd:v3.5.16", "quay.io/coreos/etcd:v3.5.17"))
+	update("etcd", replaced("quay.io/coreos/etcd:v3.7.5", "quay.io/coreos/etcd:v3.7.6"))
 	update("the proxies", replaced(`"haproxy:3.0.11"`, `"haproxy:3.0.12"`))
 
 	if reports := o.isWell(); len(reports) > 0 {

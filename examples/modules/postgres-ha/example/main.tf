@@ -38,6 +38,12 @@ variable "passwords" {
   ephemeral   = true
 }
 
+variable "passwords_version" {
+  description = "Increase this after you have changed passwords. The database and the web App then get them in one apply."
+  type        = number
+  default     = 1
+}
+
 variable "repository" {
   description = "A restic repository outside the three servers."
   type        = string
@@ -82,9 +88,11 @@ module "pg" {
 
   network      = homelabops_network.site.name
   images       = { etcd = "quay.io/coreos/etcd:v3.7.5", postgres = var.images.postgres, haproxy = "haproxy:3.0.11" }
-  passwords    = var.passwords
   stable_names = true
   database     = "shop"
+
+  passwords         = var.passwords
+  passwords_version = var.passwords_version
 
   backup        = { to = homelabops_backup.offsite.id, restore = var.restore }
   restore_point = var.restore_point
@@ -103,7 +111,7 @@ resource "homelabops_app" "web" {
   environment = { DATABASE_URL = "postgres://shop@${join(",", module.pg.hosts)}/shop?connect_timeout=2" }
 
   secrets_wo         = { database = var.passwords.owner }
-  secrets_wo_version = 1
+  secrets_wo_version = var.passwords_version
 }
 
 resource "homelabops_app" "edge" {

@@ -13,14 +13,14 @@ import (
 	"strings"
 )
 
-// currentEtcd is the release that the examples recommend. Debian has only etcd 3.5, so it is compiled from its makers' Go modules.
-func currentEtcd() Recipe {
-	const tag = "v3.7.5"
+// currentEtcd has the release that the examples recommend, whatever its tag. Debian has only etcd 3.5, so it is compiled from its makers' Go modules.
+func currentEtcd(tag string) Recipe {
+	const release = "v3.7.5"
 	recipe := officialEtcd(tag, "")
 	recipe.Packages, recipe.Without, recipe.Links = nil, nil, nil
 	recipe.Directories = []Directory{{Path: "/var/lib/etcd", Mode: 0o755}}
 	recipe.GoPrograms = map[string]string{
-		"etcd": "go.etcd.io/etcd/server/v3@" + tag, "etcdctl": "go.etcd.io/etcd/etcdctl/v3@" + tag, "etcdutl": "go.etcd.io/etcd/etcdutl/v3@" + tag,
+		"etcd": "go.etcd.io/etcd/server/v3@" + release, "etcdctl": "go.etcd.io/etcd/etcdctl/v3@" + release, "etcdutl": "go.etcd.io/etcd/etcdutl/v3@" + release,
 	}
 	return recipe
 }

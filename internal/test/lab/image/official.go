@@ -46,7 +46,8 @@ func Officials() []Recipe {
 		officialPostgres("17.5"),
 		officialPostgres("17.6"),
 		officialPostgres("17.7").failing("/usr/local/bin/docker-entrypoint.sh", "database files are incompatible with server"),
-		currentEtcd(),
+		currentEtcd("v3.7.5"),
+		currentEtcd("v3.7.6"),
 		officialEtcd("v3.5.16", "/usr/bin/etcd"),
 		officialEtcd("v3.5.17", "/usr/bin/etcd"),
 		officialEtcd("v3.5.18", "/usr/bin/etcdctl"), // doesn't start, because it isn't etcd
