@@ -97,7 +97,7 @@ func (s distinctWarnings) resourceLabel(ctx context.Context, resource string, va
 }
 
 // serverWideTitles lists the titles of the warnings whose cause and remedy are the same for all resources. Such a warning is shown for only one resource.
-var serverWideTitles = []string{"Incus lacks a security fix", "Pool without fast snapshots"}
+var serverWideTitles = []string{"Pool without fast snapshots"}
 
 // detailPrefix matches the resource and the optional service at the start of a warning's detail, such as `Stack "shop": web: `.
 var detailPrefix = regexp.MustCompile(`^\w+ "[^"]*": ([\w-]+: )?`)

@@ -96,7 +96,7 @@ func TestOfficialDockerImages(t *testing.T) {
 	registry := engine.StartRegistry(t, user, password)
 	run := s.cli()
 	provider := strings.Replace(s.provider(), "  project", fmt.Sprintf(
-		"  image_remotes = { private = { server = %q, protocol = \"oci\", username = %q, password = %q, certificate = %q } }\n  project",
+		"  image_remotes = { private = { server = %q, protocol = \"oci\", username = %q, password = %q, send_login = true, certificate = %q } }\n  project",
 		"https://"+registry.Address, user, password, registry.Certificate), 1)
 
 	services := ""

@@ -37,8 +37,8 @@ func TestOfficialRemoteRun(t *testing.T) {
 	}
 
 	run.refuses(required+stack("shop"), "The token was not used")
-	run.refuses(config(""), "add send_login = false")
-	run.write(config(`username = "ci", password = var.password, send_login = false`))
+	run.refuses(config(""), "set `username` and `password`")
+	run.write(config(`username = "ci", password = var.password`))
 	out, err := run.w.Plan(t.Context(), "-out=saved")
 	run.expect(2, out, err)
 	out, err = run.w.Apply(t.Context(), "saved")

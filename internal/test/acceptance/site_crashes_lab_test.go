@@ -255,7 +255,7 @@ func (s *crashScene) deleteKeptVolumes(read bool) (rows []string) {
 			continue
 		}
 		if reader := "reader-" + s.name; read && strings.Contains(s.arguments, "postgres") {
-			s.types(fmt.Sprintf("incus launch -q %s %s --target %s && incus storage volume attach %s %s %[2]s /kept", sitePostgres, reader, node, s.Pool(), volume))
+			s.types(fmt.Sprintf("incus launch -q %s %s --target %s && incus storage volume attach %s %s %[2]s kept /kept", sitePostgres, reader, node, s.Pool(), volume))
 			rows = append(rows, strings.Fields(s.Exec(s.t, s.project, reader, "sh", "-c", readKeptVolume))...)
 			s.types("incus delete --force " + reader)
 		}

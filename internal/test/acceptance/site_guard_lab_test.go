@@ -15,8 +15,8 @@ import (
 
 const strangerStack = `
 resource "homelabops_stack" "stranger" {
-  name    = "stranger"
-  compose = "services: { tool: { image: 'haproxy:3.0.11', entrypoint: [sleep, infinity], init: true } }"
+  name     = "stranger"
+  contents = ["services: { tool: { image: 'haproxy:3.0.11', entrypoint: [sleep, infinity], init: true } }"]
 }
 `
 

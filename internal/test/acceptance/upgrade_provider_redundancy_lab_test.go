@@ -64,11 +64,11 @@ func TestOfficialUpgradeWithReplicatedDatabases(t *testing.T) {
 	s.put("db", "before")
 	o := newOperator(s.scene, now)
 
-	t.Log("no instance is replaced, and the plan and status name what the instances lack")
-	instances := s.list("list", "^(db|pg|dcs|edge)-", "--columns", "n")
-	says(t, o.types("terraform apply"), "WAL has no limit", "Galera waits for all members", "Floating address ignores backends")
+	t.Log("only Galera's instances are replaced, and the plan and status name what the instances lack")
+	instances := s.list("list", "^(pg|dcs|edge)-", "--columns", "n")
+	says(t, o.types("terraform apply"), "WAL has no limit", "db-0-g1", "Floating address ignores backends")
 	says(t, o.types("homelabops status"), "sync standby", "synced", "follower", "max_slot_wal_keep_size")
-	if after := s.list("list", "^(db|pg|dcs|edge)-", "--columns", "n"); after != instances {
+	if after := s.list("list", "^(pg|dcs|edge)-", "--columns", "n"); after != instances {
 		t.Errorf("the instances were %s, and are %s", instances, after)
 	}
 

@@ -46,8 +46,10 @@ func (Renderer) Type() renderer.Type {
 		Description: "An etcd cluster, or a single etcd server. " +
 			"Members know each other by address, so the network needs stable DHCP leases.\n\n" +
 			"The data is below `" + DataPath + "`, where you can mount a volume. Each new instance starts empty and copies the data from the other members. " +
-			"If you create a destroyed App again on its volumes, use the same number of replicas. The member with the latest revision then continues " +
+			"If you create a destroyed App again on its volumes, use the same number of replicas. The member with the most recent log then continues " +
 			"with its data, and the others copy it.\n\n" +
+			"`peer_port` is a [control port](clusters.md#control-ports), and admits only the members. Once Patroni or Kubernetes uses the App, " +
+			"`client_port` admits only the Apps that name it in `upstreams`. Until then, it admits everyone, so set `client_tls` for data of your own.\n\n" +
 			"An instance is healthy when etcd responds, has a leader and no alarm, and serves linearizable reads. An update replaces the leader last.",
 		Image: "Use the official container image, such as `quay.io/coreos/etcd:v3.7.5`. " +
 			"A system image must include etcd 3.4 or later with its tools, and a service that starts etcd with `--config-file=" + Path + "`. " +

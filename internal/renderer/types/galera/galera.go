@@ -71,6 +71,7 @@ func (Renderer) Type() renderer.Type {
 	return renderer.Type{
 		Name: "galera", Versions: version.MariaDB, Description: strings.TrimSpace(description), Class: app.QuorumMember,
 		Image: "Use the official container image of MariaDB 10.11 or later, such as `mariadb:10.11.18`. " +
+			"An image without Galera is refused, such as the tags with `-ubi`, or MariaDB 12.3 without the package `mariadb-server-galera`. " +
 			"Its entrypoint does not run, so create databases and users with SQL. " +
 			"A system image must include Debian's packages `mariadb-server` and `mariadb-backup`. " +
 			"Without systemd, it must run `" + scriptPath + " run` as a service.",

@@ -19,7 +19,7 @@ func (r Renderer) Promote(ctx context.Context, h renderer.Handover) error {
 	if err := r.promote(ctx, h); err != nil {
 		return err
 	}
-	if err := r.resumeRewinds(ctx, h.App, h.Look, h.Peers, h.App.Replicas); err != nil || !h.Last {
+	if err := r.resumeRewinds(ctx, h.App, h.Look, h.Peers, 0); err != nil || !h.Last {
 		return err
 	}
 	if err := r.limitSlots(ctx, h.App, patroniOf(h.App, h.Look, h.Green)); err != nil {

@@ -2,7 +2,7 @@ package postgres
 
 import (
 	"context"
-	"fmt"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
@@ -30,28 +30,29 @@ func isRewindSuspended(config object) bool {
 	return programs["pg_rewind"] == suspendedRewind
 }
 
-// resumeRewinds ends the suspension if each of the App's replicas has a healthy server.
-func (r Renderer) resumeRewinds(ctx context.Context, a renderer.App, look renderer.Dialer, peers []renderer.Peer, replicas int) error {
-	v, p, err := askAny(ctx, a, look, targets(peers, ""))
-	if err != nil {
-		return err
-	}
-	config, err := p.config(ctx)
-	if err != nil || !isRewindSuspended(config) {
-		return err
-	}
+// resumeRewinds ends the suspension if each of the App's replicas has a healthy server. It waits for that for at most patience.
+func (r Renderer) resumeRewinds(ctx context.Context, a renderer.App, look renderer.Dialer, peers []renderer.Peer, patience time.Duration) error {
+	for spent := time.Duration(0); ; spent += steadyInterval {
+		v, p, err := askAny(ctx, a, look, targets(peers, ""))
+		if err != nil {
+			return err
+		}
+		config, err := p.config(ctx)
+		if err != nil || !isRewindSuspended(config) {
+			return err
+		}
 
-	healthy := map[string]bool{}
-	for _, peer := range peers {
-		if peer.Running && r.checkMember(ctx, v, p.forTarget(peer.Target), anyLag) == nil {
-			healthy[peer.Replica] = true
+		healthy := map[string]bool{}
+		for _, peer := range peers {
+			if peer.Running && r.checkMember(ctx, v, p.forTarget(peer.Target), anyLag) == nil {
+				healthy[peer.Replica] = true
+			}
+		}
+		if len(healthy) >= a.Replicas {
+			return p.change(ctx, rewindPatch(false))
+		}
+		if spent >= patience || r.wait(ctx, steadyInterval) != nil {
+			return nil
 		}
 	}
-	if len(healthy) < replicas {
-		return nil
-	}
-	if err := p.change(ctx, rewindPatch(false)); err != nil {
-		return fmt.Errorf("could not turn pg_rewind on again: %w", err)
-	}
-	return nil
 }

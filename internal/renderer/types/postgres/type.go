@@ -21,8 +21,8 @@ func (Renderer) Type() renderer.Type {
 			"For a [cluster](postgres.md#high-availability), set `upstreams.dcs` to an etcd App. " +
 			"A [new major version](postgres.md#upgrade-to-a-new-major-version) causes downtime.\n\n" +
 			"In a cluster, every apply needs the passwords, because new instances use them to connect to the others. " +
-			"To change `superuser` or `replication`, first change it in the database with `ALTER ROLE`, then in `secrets_wo`. " +
-			"Anyone who can reach `restapi_port` can read Patroni's state. Without `secrets_wo.restapi`, they can also control Patroni.",
+			"To [change them](postgres.md#change-the-passwords), increase `secrets_wo_version`, which replaces no instance. " +
+			"`restapi_port` is a [control port](clusters.md#control-ports), and admits only the members and the Apps that name this App in `upstreams`.",
 		Example: "examples/self-hosted/postgres/main.tf",
 		Image: "For a single server, use the official container image, such as `postgres:17`.\n\n" +
 			"The image of a cluster must include PostgreSQL, `python3`, and Patroni " + firstSafePatroni + " or later with its client for etcd. " +
@@ -65,7 +65,7 @@ func (Renderer) Type() renderer.Type {
 			{Name: "superuser", Required: true, Check: plain, Description: "Password of the role `" + superuser + "`."},
 			{Name: "replication", Upstream: "dcs", Check: plain, Description: "Password of the roles `" + replicationUser + "` and `" + rewindUser + "`, which the servers use to connect to each other. Required if `upstreams.dcs` is set."},
 			{Name: ownerSecret, Param: "database", Check: plain, Description: "Password of the role that owns `database`. Required if `database` is set."},
-			{Name: "restapi", Check: plain, Description: "Password of the user `" + restUser + "` for Patroni's REST API. If it is not set, the API accepts changes without a password."},
+			{Name: "restapi", Check: plain, Description: "Password of the user `" + restUser + "` for Patroni's REST API. If it is not set, whoever reaches `restapi_port` can control Patroni."},
 		},
 	}
 }
