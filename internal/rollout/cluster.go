@@ -81,6 +81,15 @@ func (r *run) joinTogether(ctx context.Context, isChosen func(*replica) bool) er
 	if err != nil {
 		return err
 	}
+	// Admit all of them first. A member of etcd restarts when it joins, and has no address meanwhile, so no other must be delayed then.
+	for _, rep := range r.replicas {
+		if rep.Action == plan.Create && isChosen(rep) {
+			if err := r.admitNew(ctx, rep); err != nil {
+				return rep.failed(plan.JoinCluster, err)
+			}
+		}
+	}
+
 	// All instances join at once, regardless of createParallel, because each may wait for the others.
 	joining, all := errgroup.WithContext(ctx)
 	for _, rep := range r.replicas {

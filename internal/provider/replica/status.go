@@ -36,6 +36,8 @@ func statusOf(m *inventory.Replica, nodes map[string]app.NodeStatus, want plan.R
 		return Stopped
 	case m.Active.Unaddressed:
 		return NoAddress
+	case m.Active.Unguarded:
+		return Drifted
 	case len(m.Active.Drift) > 0, len(m.Active.Stale) > 0, known && (m.Active.Tags.Spec != want.Cold || m.Active.Tags.InPlace != want.InPlace):
 		return Drifted
 	case m.Candidate != nil || len(m.Retired) > 0 || m.Active.Tags.Upgrade != "":

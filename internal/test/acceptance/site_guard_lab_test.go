@@ -24,9 +24,10 @@ resource "homelabops_stack" "stranger" {
 func TestOfficialSiteGuardsItsDatabase(t *testing.T) {
 	s := newSite(t, "postgres/trixie", "haproxy/trixie")
 	g := operatedSite{s, newOperator(s.scene, s.run)}
-	s.example += strangerStack
 	s.choose("1.0.0", sitePostgres)
 	hasNoWarning(t, s.run.applies(s.example))
+	s.example += strangerStack
+	s.run.apply(s.example)
 	s.run.settled()
 
 	g.admitsOnlyWhoNeedsIt()
