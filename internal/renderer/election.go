@@ -10,6 +10,9 @@ type Elector interface {
 	// Elect makes a member the leader, unless the cluster has one. It must leave the data of all other members as it is, including that of members that
 	// return later. c.Self is empty.
 	Elect(ctx context.Context, c Cluster, e Election) (Elected, error)
+	// EndElection lifts what Elect has done to protect the other members' data, if all members follow the leader now. Each apply calls it after it has
+	// deleted the old instances.
+	EndElection(ctx context.Context, c Cluster) error
 }
 
 // Election says how Elector.Elect chooses the leader.

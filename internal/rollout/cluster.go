@@ -166,6 +166,7 @@ func (r *run) retireMembers(ctx context.Context) error {
 			return r.partwayFailure("remove replica "+rep.Replica.Key, rep.Current.Name, err)
 		}
 	}
+	r.members.EndElection(ctx)
 	if err := r.volumes.DeleteUnusedGenerations(ctx); err != nil {
 		return r.partwayFailure("delete unused volumes of earlier applies", "", err)
 	}

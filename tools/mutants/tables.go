@@ -52,6 +52,9 @@ var tables = []table{
 	// The storage of a volume, and whether its data is elsewhere.
 	{path: "internal/stack/plan_storage_test.go", rules: []string{"plan_storage.go", "request_shared.go sharedFoldersIn storageChanges"}},
 
+	// Who reaches the control ports of a cluster.
+	{path: "internal/server/controlport/rules_test.go", rules: []string{"rules.go Rules keysFor Admitting"}},
+
 	// Which rules of the firewall count as lost.
 	{path: "internal/server/nftables/nftables_test.go", rules: []string{"nftables.go lostPorts lostBridges ownerOf"}},
 

@@ -74,3 +74,18 @@ func (m *Cluster) ForceElection(ctx context.Context, to string) (renderer.Electe
 	}
 	return elector.Elect(ctx, c, renderer.Election{Force: true, To: to})
 }
+
+// EndElection calls renderer.Elector.EndElection. A failure is only logged, because the App type reports what remains as a risk.
+func (m *Cluster) EndElection(ctx context.Context) {
+	elector, isElector := m.Type.(renderer.Elector)
+	if !isElector || m.Plan.Forming || m.Plan.Empty() || len(m.Seen.Hidden) > 0 {
+		return
+	}
+	c, err := m.Read(ctx, noReplica, noInstance)
+	if err == nil {
+		err = elector.EndElection(ctx, c)
+	}
+	if err != nil {
+		m.Log(ctx, "could not end the precautions of a forced promotion", map[string]any{"error": err.Error()})
+	}
+}

@@ -19,7 +19,7 @@ import (
 // address from DHCP just before its program starts, and many programs exit if their first connection is rejected.
 
 // clientSource returns the addresses of an App's instances as the source of a rule. If the address of an instance is unknown because it is stopped or
-// offline, the result includes previous, the rule's source so far. It is "" if no address is known.
+// offline, the result includes previous, the rule's source so far.
 func clientSource(ctx context.Context, server Incus, all inventory.Project, name, previous string) (string, error) {
 	all, err := all.WithStates(ctx, server, func(raw incus.Instance) bool { return raw.Config[app.KeyApp] == name })
 	if err != nil {

@@ -297,6 +297,8 @@ func instance(name, network, address string, tags ...string) incus.Instance {
 	if address != "" {
 		addresses := []incus.InstanceStateAddress{{Family: "inet", Scope: "global", Address: address}}
 		raw.State = &incus.InstanceState{Network: map[string]incus.InstanceStateNetwork{"eth0": {Addresses: addresses}}}
+	} else {
+		raw.Status = incus.StatusStopped
 	}
 	return raw
 }
@@ -315,6 +317,7 @@ func TestWhoReachesAService(t *testing.T) {
 	}
 	var (
 		private   = db("hl-1", "10.0.1.9", "")
+		running   = instance("wiki", "incusbr0", "10.0.7.9", app.KeyUses, "db=shop-db")
 		public    = db("hl-1", "10.0.1.9", "8080:80/tcp")
 		stopped   = db("hl-1", "", "8080:80/tcp")
 		leaving   = instance("shop-old", "hl-1", "10.0.1.9", app.KeyStack, "shop", app.KeyPorts, "8080:80/tcp")
@@ -349,6 +352,8 @@ func TestWhoReachesAService(t *testing.T) {
 		{"the port of an App on the bridge", instances{visitor}, nil, toPort, false},
 
 		{"an App with the service as its upstream", instances{private, client("incusbr0", "shop-db")}, nil, fromApp, true},
+		{"the address of that App", instances{private, running}, nil, fromApp, true},
+		{"a neighbour of that App", instances{private, running}, nil, "10.0.7.8 10.0.1.9 tcp 5432", false},
 		{"that App to another service", instances{private, client("incusbr0", "shop-db")}, nil, "10.0.7.9 10.0.1.8 tcp 5432", false},
 		{"an App with another upstream", instances{private, client("incusbr0", "pg")}, nil, fromApp, false},
 		{"an App behind a router", instances{private, client("overlay", "shop-db")}, nil, fromApp, false},

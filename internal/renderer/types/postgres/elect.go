@@ -97,7 +97,7 @@ func (r Renderer) Elect(ctx context.Context, c renderer.Cluster, e renderer.Elec
 		return renderer.Elected{}, err
 	}
 	if found.primary.Instance != "" {
-		return renderer.Elected{Leader: found.primary, WasSet: true}, r.resumeRewinds(ctx, c.App, c.Prober, c.Peers, 0)
+		return renderer.Elected{Leader: found.primary, WasSet: true}, r.resumeRewinds(ctx, c, 0)
 	}
 
 	wanted := slices.DeleteFunc(slices.Clone(found.standbys), func(s standby) bool { return e.To != "" && e.To != s.Instance && e.To != s.Node })
@@ -123,7 +123,7 @@ func (r Renderer) Elect(ctx context.Context, c renderer.Cluster, e renderer.Elec
 	if err := r.awaitPrimary(promotion, c.Machine, p); err != nil || elected.Loss != "" {
 		return elected, err
 	}
-	return elected, r.resumeRewinds(ctx, c.App, c.Prober, c.Peers, 3*c.App.Params.Duration("loop_wait")+steadyMargin)
+	return elected, r.resumeRewinds(ctx, c, 3*c.App.Params.Duration("loop_wait")+steadyMargin)
 }
 
 // vacancy is the state of the servers before an election.

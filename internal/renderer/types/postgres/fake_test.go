@@ -63,7 +63,6 @@ type fakeCluster struct {
 	config  object
 	extra   object                                   // further keys of GET /cluster
 	secret  string                                   // password of the REST API; empty for none
-	secrets map[string]string                        // per-server overrides of secret
 	sql     func(instance, statements string) string // returns the output of psql
 
 	// switches are the status codes that POST /switchover returns, in order; later requests succeed. Two special values break the
@@ -169,7 +168,7 @@ func (f *fakeCluster) answer(s *server, w http.ResponseWriter, q *http.Request) 
 	body, _ := io.ReadAll(q.Body)
 	if q.Method != http.MethodGet {
 		f.posts = append(f.posts, fmt.Sprintf("%s %s at %s %s", q.Method, q.URL.Path, s.name, body))
-		if user, password, _ := q.BasicAuth(); f.secret != "" && (user != restUser || password != cmp.Or(f.secrets[s.name], f.secret)) {
+		if user, password, _ := q.BasicAuth(); f.secret != "" && (user != restUser || password != f.secret) {
 			http.Error(w, "not authenticated", http.StatusUnauthorized)
 			return
 		}
@@ -209,6 +208,11 @@ func (f *fakeCluster) answer(s *server, w http.ResponseWriter, q *http.Request) 
 	case "POST /restart":
 		s.pending = false
 		reply(200, "restarted successfully")
+	case "POST /failover":
+		var asked struct{ Candidate string }
+		must(f.t, json.Unmarshal(body, &asked))
+		f.leader = asked.Candidate
+		reply(200, "Successfully failed over")
 	case "POST /switchover":
 		f.switchover(w, body)
 	default:

@@ -16,10 +16,7 @@ func (r Renderer) Promote(ctx context.Context, h renderer.Handover) error {
 	if !managed(h.App) || h.App.Alone {
 		return nil
 	}
-	if err := r.promote(ctx, h); err != nil {
-		return err
-	}
-	if err := r.resumeRewinds(ctx, h.App, h.Look, h.Peers, 0); err != nil || !h.Last {
+	if err := r.promote(ctx, h); err != nil || !h.Last {
 		return err
 	}
 	if err := r.limitSlots(ctx, h.App, patroniOf(h.App, h.Look, h.Green)); err != nil {

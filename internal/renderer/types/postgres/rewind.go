@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -30,10 +31,18 @@ func isRewindSuspended(config object) bool {
 	return programs["pg_rewind"] == suspendedRewind
 }
 
-// resumeRewinds ends the suspension if each of the App's replicas has a healthy server. It waits for that for at most patience.
-func (r Renderer) resumeRewinds(ctx context.Context, a renderer.App, look renderer.Dialer, peers []renderer.Peer, patience time.Duration) error {
+// EndElection implements renderer.Elector.
+func (r Renderer) EndElection(ctx context.Context, c renderer.Cluster) error {
+	if !managed(c.App) || c.App.Alone {
+		return nil
+	}
+	return r.resumeRewinds(ctx, c, 0)
+}
+
+// resumeRewinds ends the suspension if each replica has a server, and all servers follow the primary. It waits for that for at most patience.
+func (r Renderer) resumeRewinds(ctx context.Context, c renderer.Cluster, patience time.Duration) error {
 	for spent := time.Duration(0); ; spent += steadyInterval {
-		v, p, err := askAny(ctx, a, look, targets(peers, ""))
+		v, p, err := askAny(ctx, c.App, c.Prober, targets(c.Peers, ""))
 		if err != nil {
 			return err
 		}
@@ -42,13 +51,10 @@ func (r Renderer) resumeRewinds(ctx context.Context, a renderer.App, look render
 			return err
 		}
 
-		healthy := map[string]bool{}
-		for _, peer := range peers {
-			if peer.Running && r.checkMember(ctx, v, p.forTarget(peer.Target), anyLag) == nil {
-				healthy[peer.Replica] = true
-			}
+		mayDiffer := func(peer renderer.Peer) bool {
+			return !peer.Running || r.checkMember(ctx, v, p.forTarget(peer.Target), anyLag) != nil
 		}
-		if len(healthy) >= a.Replicas {
+		if len(c.Peers) >= c.App.Replicas && !slices.ContainsFunc(c.Peers, mayDiffer) {
 			return p.change(ctx, rewindPatch(false))
 		}
 		if spent >= patience || r.wait(ctx, steadyInterval) != nil {
