@@ -12,6 +12,9 @@ const (
 // KeyControlPorts is set on the members of a cluster, and says who may reach their control ports; see package controlport.
 const KeyControlPorts = TagPrefix + "control-ports"
 
+// KeyAdoptedBy is set on a member's volume that a later generation has taken over than the one in its name. It holds that generation.
+const KeyAdoptedBy = TagPrefix + "adopted-by"
+
 // KeyRebuilds is set on an instance that replaces a broken cluster member whose volumes must be kept. It holds the name of the broken member.
 // An instance has its own name there if its volumes must be kept although no instance replaces it.
 const KeyRebuilds = TagPrefix + "rebuilds"

@@ -150,7 +150,7 @@ func TestImageThatIncusHasReusedRunsWithItsOwnSettings(t *testing.T) {
 		}
 
 		w.Incus.Registry().Fail(http.StatusForbidden)
-		r.Configure(Values{"image_remotes": Values{"work": Values{"server": WorkRegistry, "protocol": "oci"}}})
+		r.Configure(Values{"image_remotes": Values{"work": Values{"server": WorkRegistry, "protocol": "oci"}}, "trust_images": true})
 		r.MustApply(With(config, "environment", Values{"B": "other"}))
 		if i, _ := w.Incus.Instance("web-g2"); i.Config["environment.A"] != "new" {
 			t.Errorf("without the registry, the next instance has %v", i.Config)

@@ -94,6 +94,12 @@ func (p pinned) line(t *testing.T, kind renderer.Renderer) string {
 	return fmt.Sprintf("%s %s %s", strings.TrimSuffix(p.kind+"/"+p.name, "/"), rendered["0"].Cold, rendered["0"].InPlace)
 }
 
+// gainfulChanges are the hashes that differ from those of the latest release, with an upgrade step in the changelog.
+var gainfulChanges = []string{
+	"galera f205eaaf0bf2a889fa34d1ae0435ef5f 0b6d05856760c90de0b697007149eca4",
+	"prometheus 2efa36e1f6651664432caf26d76f1e64 2258395ab91e9e597e5e15ab96e3b8e6",
+}
+
 func TestHashesOfEachAppTypeArePinned(t *testing.T) {
 	t.Parallel()
 	const file = "testdata/releases/hashes.txt"
@@ -116,8 +122,9 @@ func TestHashesOfEachAppTypeArePinned(t *testing.T) {
 		name, _, _ := strings.Cut(line, " ")
 		switch {
 		case slices.Contains(strings.Split(string(text), "\n"), line):
+		case slices.Contains(gainfulChanges, line):
 		case strings.Contains("\n"+string(text), "\n"+name+" "):
-			t.Errorf("%s generates other files or settings than in earlier releases, so its hashes have changed.\n%s", name, StoredAdvice)
+			t.Errorf("%s generates other files or settings than in earlier releases, so its hashes have changed to:\n%s\n%s", name, line, StoredAdvice)
 		default:
 			t.Errorf("add this line to %s:\n%s", file, line)
 		}

@@ -5,8 +5,8 @@ import "context"
 // Elector is a Clustered type whose members refuse to elect a leader if none of them is known to have all writes.
 type Elector interface {
 	// LacksLeader reports whether the cluster has no leader and won't elect one by itself. It may wait for an election that is under way. It returns false
-	// if it can't tell.
-	LacksLeader(ctx context.Context, c Cluster) bool
+	// if it can't tell. last is the instance that has led last, and so has all writes, or "" if that is unknown.
+	LacksLeader(ctx context.Context, c Cluster) (lacks bool, last string)
 	// Elect makes a member the leader, unless the cluster has one. It must leave the data of all other members as it is, including that of members that
 	// return later. c.Self is empty.
 	Elect(ctx context.Context, c Cluster, e Election) (Elected, error)
@@ -17,7 +17,7 @@ type Elector interface {
 
 // Election says how Elector.Elect chooses the leader.
 type Election struct {
-	// Force accepts the loss of writes. Without it, every replica must take part, so that the leader has all writes.
+	// Force accepts the loss of writes. Without it, each of Cluster.Replicas must take part, so that the leader has all writes.
 	Force bool
 	// To is the instance or the node of the new leader. If it is empty, the member with the latest data is chosen.
 	To string

@@ -119,9 +119,7 @@ func (r *run) readyCluster(ctx context.Context) error {
 	}
 
 	if err := r.members.ChangeSecrets(ctx); err != nil {
-		f := r.partwayFailure("change the secrets", "", err)
-		f.Advice = "Some of the secrets may already be in effect, and no rollback restores the former ones. Apply again with the new secrets."
-		return f
+		return r.partwayFailure("change the secrets", "", err)
 	}
 	return nil
 }

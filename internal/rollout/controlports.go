@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/portfilter"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/controlport"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -41,6 +43,7 @@ func (e *Engine) updateUpstreamFilters(ctx context.Context, all inventory.Projec
 		if hasPortFilter(all, name) {
 			u := e.portFilters(name)
 			u.Client, u.Uses = client.Name, client.Uses()
+			u.Tolerates = func(string) bool { return client.Name != "" } // the end of the apply reports it
 			err = errors.Join(err, e.updatePortFilters(ctx, u, portfilter.Unchanged))
 		}
 	}
@@ -51,24 +54,36 @@ func (r *run) controlPorts() []renderer.ControlPort {
 	return controlport.PortsOf(r.kind, r.want.App, r.want.Endpoint)
 }
 
-// admitNew lets a new instance reach the control ports of its cluster and of its upstreams, and closes its own. The software of a member starts only when
-// it joins, and so never runs without the filter.
+// admitNew calls admit once for the new instance of a replica. The software of a member starts only when it joins, and so never runs without its filter.
 func (r *run) admitNew(ctx context.Context, rep *replica) error {
-	upstreams := r.want.App.Named()
-	isClient := !r.want.App.IsService() && slices.ContainsFunc(upstreams, func(name string) bool { return hasPortFilter(r.seen.Project, name) })
-	if rep.admittedAs == rep.next.Name || !isClient && len(r.controlPorts()) == 0 {
+	if rep.admittedAs == rep.next.Name {
 		return nil
 	}
-	if err := r.checker.AwaitAddress(ctx, &rep.next, rep.deadline); err != nil {
+	if err := r.admit(ctx, &rep.next, rep.deadline); err != nil {
+		return err
+	}
+	rep.admittedAs = rep.next.Name
+	return nil
+}
+
+// admit lets an instance that has just started reach the control ports of its cluster and of its upstreams, and closes its own.
+func (r *run) admit(ctx context.Context, started *health.Monitored, deadline time.Time) error {
+	upstreams := r.want.App.Named()
+	isClient := slices.ContainsFunc(upstreams, func(name string) bool { return hasPortFilter(r.seen.Project, name) })
+	if r.want.App.IsService() || !isClient && len(r.controlPorts()) == 0 {
+		return nil
+	}
+	if err := r.checker.AwaitAddress(ctx, started, deadline); err != nil {
 		return err
 	}
 
 	if ports := r.controlPorts(); len(ports) > 0 {
-		if err := r.updatePortFilters(ctx, r.portFilters(r.appName), portfilter.AtLeast(ports)); err != nil {
+		u := r.portFilters(r.appName)
+		u.Tolerates = func(member string) bool { return member != started.Name }
+		if err := r.updatePortFilters(ctx, u, portfilter.AtLeast(ports)); err != nil {
 			return err
 		}
 	}
-	rep.admittedAs = rep.next.Name
 	return r.updateUpstreamFilters(ctx, r.seen.Project, upstreams, r.want.App)
 }
 

@@ -30,7 +30,7 @@ type RestartResult struct {
 // transferred its role to another member. want must describe the deployed configuration, but needs no secrets. Errors are of type *Failure.
 func (e *Engine) Restart(ctx context.Context, want plan.Request) (result RestartResult, err error) {
 	const doing = "restart it"
-	err = e.withDeployed(ctx, want, doing, func(ctx context.Context, r *run) error {
+	err = e.withDeployed(ctx, want, doing, checkRestartable, func(ctx context.Context, r *run) error {
 		defer func() { result.Warnings = r.warnings }()
 
 		order, err := r.restartOrder(ctx)
@@ -59,7 +59,7 @@ func NotRestarted(instance string) app.Warning {
 
 // withDeployed locks a deployed App, and calls do with a run whose plan changes nothing. doing names the task in error messages, such as "restart
 // it".
-func (e *Engine) withDeployed(ctx context.Context, want plan.Request, doing string, do func(context.Context, *run) error) error {
+func (e *Engine) withDeployed(ctx context.Context, want plan.Request, doing string, check func(inventory.App) error, do func(context.Context, *run) error) error {
 	name := want.App.Name
 	locked, ctx, release, err := e.lock(ctx, name)
 	if err != nil {
@@ -69,7 +69,7 @@ func (e *Engine) withDeployed(ctx context.Context, want plan.Request, doing stri
 
 	seen, err := locked.Observe(ctx, name, inventory.App{})
 	if err == nil {
-		err = checkRestartable(seen)
+		err = check(seen)
 	}
 	if err != nil {
 		return unchanged(nil, name, doing, err)
@@ -81,6 +81,14 @@ func (e *Engine) withDeployed(ctx context.Context, want plan.Request, doing stri
 	}
 	defer r.router.Close()
 	return do(ctx, r)
+}
+
+// checkPromotable is checkRestartable for a forced promotion. It accepts an interrupted apply, because no apply can finish that without a leader.
+func checkPromotable(seen inventory.App) error {
+	if seen.First() != nil && !seen.Halted() && !seen.Unfinished() {
+		return nil
+	}
+	return checkRestartable(seen)
 }
 
 // checkRestartable returns an error if the App's instances can't be read, or are in a state from which only an apply may start them.

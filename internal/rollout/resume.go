@@ -138,6 +138,9 @@ func (r *run) startExisting(ctx context.Context, target *health.Monitored, i *in
 	target.Started = true
 	target.IsReplicaDown = true // the replica is down, so check it more often
 	deadline := r.Clock.Now().Add(timeout)
+	if err := r.admit(ctx, target, deadline); err != nil { // its address may be unknown or new
+		return nil, time.Time{}, err
+	}
 	if r.members != nil {
 		if err := r.members.Join(ctx, i.Tags.Replica, target, deadline); err != nil {
 			return nil, time.Time{}, err

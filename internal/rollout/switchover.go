@@ -22,7 +22,7 @@ type SwitchoverResult struct {
 // member may be chosen. want must describe the deployed configuration, but needs no secrets. Errors are of type *Failure.
 func (e *Engine) Switchover(ctx context.Context, want plan.Request, to string) (result SwitchoverResult, err error) {
 	const doing = "switch over"
-	err = e.withDeployed(ctx, want, doing, func(ctx context.Context, r *run) error {
+	err = e.withDeployed(ctx, want, doing, checkRestartable, func(ctx context.Context, r *run) error {
 		leader, successors, err := r.successors(ctx, to)
 		result = SwitchoverResult{From: leader, To: leader}
 		if err != nil {
@@ -50,7 +50,7 @@ func (e *Engine) Switchover(ctx context.Context, want plan.Request, to string) (
 // errors are those of Switchover.
 func (e *Engine) ForcePromotion(ctx context.Context, want plan.Request, to string) (result SwitchoverResult, err error) {
 	const doing = "promote a standby"
-	err = e.withDeployed(ctx, want, doing, func(ctx context.Context, r *run) error {
+	err = e.withDeployed(ctx, want, doing, checkPromotable, func(ctx context.Context, r *run) error {
 		if r.members == nil {
 			return unchanged(nil, r.appName, doing, errors.New("it has no standbys"))
 		}

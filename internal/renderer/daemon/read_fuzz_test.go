@@ -26,7 +26,7 @@ func FuzzParseResponse(f *testing.F) {
 		if got.status < 100 || got.status > 599 || !bytes.Contains(raw[:min(len(raw), 100)], []byte(strconv.Itoa(got.status))) && len(raw) < 100 {
 			t.Errorf("%q has the status %d", raw, got.status)
 		}
-		if got.body == "" || !utf8.ValidString(got.body) || utf8.RuneCountInString(got.body) > outputLimit+1 {
+		if text := got.text(); text == "" || !utf8.ValidString(text) || utf8.RuneCountInString(text) > outputLimit+1 {
 			t.Errorf("%q has the body %q", raw, got.body)
 		}
 	})

@@ -233,7 +233,7 @@ func TestBashRequestIsComplete(t *testing.T) {
 	missing := func([]string) incus.ExecResult { return incus.ExecResult{ExitCode: 127} }
 	w.Programs = map[string]func([]string) incus.ExecResult{"curl": missing, "nc": missing, "busybox": missing}
 	got, err := newSwap("served", w, "web-g0", renderer.File{Path: configPath}).request(t.Context(), "POST", port, "/-/reload")
-	if err != nil || got.status != http.StatusBadRequest || !strings.HasPrefix(got.body, "long long") || !strings.HasSuffix(got.body, "…") {
+	if err != nil || got.status != http.StatusBadRequest || !strings.HasPrefix(got.body, "long long") || !strings.HasSuffix(got.text(), "…") {
 		t.Errorf("%+v, %v", got, err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
@@ -18,29 +19,58 @@ import (
 // The usual cause is that the leader's instance was deleted while only its volume had the latest writes. A new member normally starts empty and copies
 // the leader's data. Here the new instances start on the volumes of the deleted ones instead, and the member with the latest data becomes the leader.
 
-// AdoptIfLeaderless decides whether the replicas that have lost their instances resume with their volumes. They do if the cluster lacks a leader, and
-// the data of every replica is available.
+// AdoptIfLeaderless decides whether the replicas that have lost their instances resume with their volumes. They do if the cluster lacks a leader, and if
+// that brings back all writes: either the data of the last leader is then available, or that of every replica.
 func (m *Cluster) AdoptIfLeaderless(ctx context.Context) error {
 	elector, isElector := m.Type.(renderer.Elector)
-	var lost []string
+	if !isElector {
+		return nil
+	}
+
+	left := map[string]map[string]string{} // the volumes of each replica that could resume
+	isComplete := !m.Plan.Has(plan.Skip) && len(m.Seen.Hidden) == 0
 	for _, t := range m.Plan.Tasks {
-		if _, isInState := m.Want.Prior.Generations[t.Replica.Key]; isInState && t.Action == plan.Create {
-			lost = append(lost, t.Replica.Key)
+		if t.Action != plan.Create || !slices.Contains(m.deployedReplicas(), t.Replica.Key) {
+			continue
+		}
+		volumes, err := m.Volumes.LeftBy(ctx, t.Replica.Key, t.Generation-1)
+		if err != nil {
+			return err
+		}
+		if isComplete = isComplete && len(volumes) > 0; len(volumes) > 0 {
+			left[t.Replica.Key] = volumes
 		}
 	}
-	if !isElector || len(lost) == 0 || m.Plan.Has(plan.Skip) || len(m.Seen.Hidden) > 0 {
+	if len(left) == 0 {
 		return nil
 	}
 
 	c, err := m.Read(ctx, noReplica, noInstance)
-	if err != nil || !elector.LacksLeader(ctx, c) {
+	if err != nil {
 		return err
 	}
-	hasAll, err := m.Volumes.AdoptAllOf(ctx, lost)
-	if hasAll {
-		m.resuming = lost
+	lacksLeader, lastLeader := elector.LacksLeader(ctx, c)
+	for key := range left {
+		const isSingleReplica = false
+		if lastLeader == app.InstanceName(m.Want.App.Name, isSingleReplica, key, app.VolumeGeneration(lastLeader)) {
+			m.lastLeader = key
+		}
 	}
-	return err
+	if !lacksLeader || !isComplete && m.lastLeader == "" {
+		return nil
+	}
+
+	for key, volumes := range left {
+		m.Volumes.Resume(key, volumes)
+		m.resuming = append(m.resuming, key)
+	}
+	return nil
+}
+
+// deployedReplicas returns the replicas that the cluster had before this apply. Terraform's state lacks one whose only instance is the candidate of an
+// interrupted apply, but the layout on the other instances has it.
+func (m *Cluster) deployedReplicas() []string {
+	return slices.AppendSeq(slices.Clone(m.Seen.Layout().Replicas), maps.Keys(m.Want.Prior.Generations))
 }
 
 // Resumes reports whether the new instance of a replica starts on the volumes of its deleted predecessor.
@@ -53,7 +83,10 @@ func (m *Cluster) electOnce(ctx context.Context, c renderer.Cluster, deadline ti
 		ctx, stop := context.WithTimeoutCause(ctx, deadline.Sub(m.Clock.Now()), timeoutErr)
 		defer stop()
 
-		c.Self, c.Replicas = renderer.Peer{}, slices.Collect(maps.Keys(m.Want.Prior.Generations)) // an added replica has no data yet
+		c.Self, c.Replicas = renderer.Peer{}, m.deployedReplicas() // an added replica has no data yet
+		if m.lastLeader != "" {
+			c.Replicas = []string{m.lastLeader}
+		}
 		_, m.bootstrapErr = m.Type.(renderer.Elector).Elect(ctx, c, renderer.Election{})
 	})
 	return m.bootstrapErr

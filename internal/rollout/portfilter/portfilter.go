@@ -30,6 +30,7 @@ type Incus interface {
 	inventory.Lister
 	inventory.StateReader
 	Project() string
+	GetInstance(ctx context.Context, name string) (*incus.Instance, string, error)
 	GetNetwork(ctx context.Context, name string) (*incus.Network, error)
 	GetProject(ctx context.Context, name string) (*incus.Project, error)
 }
@@ -42,6 +43,9 @@ type Updater struct {
 	// Client is an App that is about to get the upstreams in Uses, and is admitted already. Both are optional.
 	Client string
 	Uses   map[string]string
+	// Tolerates reports whether Update may fail for a member, provided that it succeeds for another. A sick member must not keep its successor out. It is
+	// optional.
+	Tolerates func(member string) bool
 }
 
 // Choice returns the ports that a member should close, given those that it closes now.
@@ -86,6 +90,13 @@ func (u Updater) Outdated(ctx context.Context, all inventory.Project, ports Choi
 	})
 	if err != nil {
 		return nil, err
+	}
+
+	// Incus doesn't show whether an instance on an offline node is a member or a client. So a deployed cluster gets its first filter only when all are back.
+	isDeployed := slices.ContainsFunc(all.OfApp(u.App), func(raw incus.Instance) bool { return raw.Config[app.KeyPhase] == string(app.Active) })
+	hasFilter := slices.ContainsFunc(all.OfApp(u.App), func(raw incus.Instance) bool { return raw.Config[app.KeyControlPorts] != "" })
+	if isDeployed && !hasFilter && slices.ContainsFunc(all.Instances, func(raw incus.Instance) bool { return raw.Unreachable() }) {
+		return nil, nil
 	}
 
 	own, err := u.Incus.GetProject(ctx, u.Incus.Project())
@@ -159,10 +170,17 @@ func (u Updater) Update(ctx context.Context, ports Choice) error {
 		})
 	}
 	writes.Wait()
+
+	isAnyCurrent := slices.Contains(failures, nil) || len(changes) < len(all.OfApp(u.App))
+	for n, c := range changes {
+		if isAnyCurrent && u.Tolerates != nil && u.Tolerates(c.Member.Name) {
+			failures[n] = nil
+		}
+	}
 	return errors.Join(failures...)
 }
 
-// write changes the rules of a running member first, and the tag last, so that an interrupted change is repeated.
+// write changes the hook first, so that a member that starts meanwhile gets the new rules, and the tag last, so that an interrupted change is repeated.
 func (u Updater) write(ctx context.Context, c Change) error {
 	member, rules := c.Member, c.Filter.Rules().String()
 	program := lxc.Program{Path: programPath, Content: binary.For(member.Architecture), Name: launcher.PortFilter, Search: renderer.ServerPath}
@@ -175,27 +193,36 @@ func (u Updater) write(ctx context.Context, c Change) error {
 			return err
 		}
 	}
-	if member.Running() {
-		result, err := renderer.ExecRepeatable(ctx, func(ctx context.Context) (incus.ExecResult, error) {
-			return u.Instances.Exec(ctx, member.Name, incus.ExecPost{Command: []string{programPath, rules}, Cwd: "/"})
-		})
-		if err == nil && result.ExitCode != 0 {
-			err = fmt.Errorf("%s. The server's kernel needs nftables", strings.TrimSpace(string(result.Stderr)))
-		}
-		if err != nil {
-			return err
-		}
-	}
 
-	return u.Instances.Change(ctx, member.Name, func(raw *incus.Instance) incus.InstancePut {
-		config := map[string]string{app.KeyControlPorts: c.Filter.Text()}
-		if c.withHook {
-			config[renderer.RawLXCKey] = withStartHook(raw, program, rules)
-		}
+	err := u.Instances.Change(ctx, member.Name, func(raw *incus.Instance) incus.InstancePut {
 		put := raw.Put()
-		put.Config = inventory.Patched(put.Config, config)
+		if c.withHook {
+			put.Config = inventory.Patched(put.Config, map[string]string{renderer.RawLXCKey: withStartHook(raw, program, rules)})
+		}
 		return put
 	})
+	if err == nil {
+		err = u.install(ctx, member.Name, rules)
+	}
+	if err != nil {
+		return err
+	}
+	return u.Instances.Tag(ctx, member.Name, member.Description, map[string]string{app.KeyControlPorts: c.Filter.Text()})
+}
+
+// install changes the rules of a member, unless it is stopped.
+func (u Updater) install(ctx context.Context, member, rules string) error {
+	now, _, err := u.Incus.GetInstance(ctx, member)
+	if err != nil || now.Status == incus.StatusStopped {
+		return err
+	}
+	result, err := renderer.ExecRepeatable(ctx, func(ctx context.Context) (incus.ExecResult, error) {
+		return u.Instances.Exec(ctx, member, incus.ExecPost{Command: []string{programPath, rules}, Cwd: "/"})
+	})
+	if err == nil && result.ExitCode != 0 {
+		err = fmt.Errorf("%s. The server's kernel needs nftables", strings.TrimSpace(string(result.Stderr)))
+	}
+	return err
 }
 
 // withStartHook returns the instance's raw.lxc with a hook that installs the rules before the container's first process starts.

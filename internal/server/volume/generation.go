@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -75,6 +76,16 @@ func (s *Set) Promote(ctx context.Context) error {
 		}
 		if err := s.store.setPhase(ctx, s.here(), v.Pool, v.Name, app.Active); err != nil {
 			return err
+		}
+		if s.store.adopted[volumeKey{s.Key, v.Want.Name}] != v.Name {
+			continue
+		}
+		have, _, err := s.here().GetStoragePoolVolume(ctx, v.Pool, v.Name)
+		if err == nil {
+			err = s.store.Tag(ctx, Stored{*have, s.place(v)}, map[string]string{app.KeyAdoptedBy: strconv.Itoa(s.Generation)})
+		}
+		if err != nil {
+			return fmt.Errorf("could not tag volume %s: %w", v.Name, err)
 		}
 	}
 	return nil
@@ -192,27 +203,41 @@ func (s *Store) Adopt(ctx context.Context) error {
 	return nil
 }
 
-// AdoptAllOf is like Adopt, but only for the given replicas of a cluster that still has other members. It adopts nothing, and returns false, unless each
-// of these replicas has left all its volumes.
-func (s *Store) AdoptAllOf(ctx context.Context, keys []string) (bool, error) {
-	if err := s.Adopt(ctx); err != nil {
-		return false, err
+// LeftBy returns the names of the volumes, by their key in the configuration, that the deleted instance of a replica has mounted. It returns none unless all
+// of them exist. A volume of an earlier generation doesn't count: it is only kept, and may have a history that the cluster has abandoned.
+func (s *Store) LeftBy(ctx context.Context, key string, generation int) (map[string]string, error) {
+	all, err := s.OfMembers(ctx)
+	if err != nil {
+		return nil, err
 	}
-	all := s.adopted
-	s.adopted = nil
 
-	chosen := map[volumeKey]string{}
-	for _, key := range keys {
-		for _, v := range s.Volumes {
-			if at := (volumeKey{key, v.Name}); s.perGeneration(v) {
-				if chosen[at] = all[at]; all[at] == "" {
-					return false, nil
-				}
-			}
+	names := map[string]string{}
+	for _, v := range s.Volumes {
+		if !s.perGeneration(v) {
+			continue
 		}
+		left := slices.DeleteFunc(slices.Clone(all), func(have Stored) bool {
+			adoptedBy, _ := strconv.Atoi(have.Config[app.KeyAdoptedBy])
+			return have.key() != volumeKey{key, v.Name} || have.Config[app.KeyPhase] == string(app.Candidate) ||
+				max(app.VolumeGeneration(have.Name), adoptedBy) < generation
+		})
+		if len(left) == 0 {
+			return nil, nil
+		}
+		newest := slices.MaxFunc(left, func(a, b Stored) int { return app.VolumeGeneration(a.Name) - app.VolumeGeneration(b.Name) })
+		names[v.Name] = newest.Name
 	}
-	s.adopted = chosen
-	return len(chosen) > 0, nil
+	return names, nil
+}
+
+// Resume makes the new instance of a replica mount the volumes that LeftBy has returned.
+func (s *Store) Resume(key string, names map[string]string) {
+	if s.adopted == nil {
+		s.adopted = map[volumeKey]string{}
+	}
+	for volume, name := range names {
+		s.adopted[volumeKey{key, volume}] = name
+	}
 }
 
 // DataElsewhere reports whether i mounts other volumes than those that Adopt chose for its replica. That happens if an update was interrupted,

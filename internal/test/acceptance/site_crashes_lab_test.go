@@ -244,7 +244,8 @@ func (s *crashScene) verify(what string) {
 // readKeptVolume starts PostgreSQL by itself on a kept volume.
 const readKeptVolume = `chown -R postgres: /kept && rm -f /kept/pgdata/standby.signal /kept/pgdata/postmaster.pid && cd / &&
 su -s /bin/sh postgres -c 'PATH=/usr/lib/postgresql/bin:$PATH
-pg_ctl -D /kept/pgdata -w -l /tmp/log -o "-k /tmp -c hba_file=/kept/pgdata/pg_hba.conf -c ident_file=/kept/pgdata/pg_ident.conf" start >/dev/null &&
+options="-k /tmp -c dynamic_shared_memory_type=sysv -c hba_file=/kept/pgdata/pg_hba.conf -c ident_file=/kept/pgdata/pg_ident.conf"
+pg_ctl -D /kept/pgdata -w -l /tmp/log -o "$options" start >/dev/null || cat /tmp/log >&2
 psql -XAtq -h /tmp -c "select n from numbers"'`
 
 // deleteKeptVolumes returns the rows of the volumes if read is set, which works only for PostgreSQL.

@@ -16,7 +16,9 @@ func TestOfficialRepairsKeepEveryRow(t *testing.T) {
 		name, kind string
 		faults     []func(*crashScene)
 	}{
-		{"lost", "patroni", []func(*crashScene){(*crashScene).losesThePrimarysInstance, (*crashScene).losesThePrimaryForGood}},
+		{"lost", "patroni", []func(*crashScene){
+			(*crashScene).losesThePrimarysInstance, (*crashScene).losesThePrimarysInstanceAndAStandby, (*crashScene).losesThePrimaryForGood,
+		}},
 		{"twice", "patroni", []func(*crashScene){(*crashScene).keepsItsLogicalSlot, (*crashScene).opensATimelineTwice}},
 		{"secrets", "patroni", []func(*crashScene){(*crashScene).changesPasswordsDespiteKills}},
 		{"galera", "galera", []func(*crashScene){(*crashScene).closesGalerasPorts, (*crashScene).losesPowerBeforeApplying}},
@@ -53,6 +55,16 @@ func (s *crashScene) losesThePrimarysInstance() {
 	if volumes := s.list("storage", "volume", "list", s.Pool(), s.name+"-", "type=custom", "--columns", "n"); strings.Count(volumes, "-data-") != 3 {
 		s.t.Errorf("want the new primary on the volume of the old one, got %s", volumes)
 	}
+}
+
+func (s *crashScene) losesThePrimarysInstanceAndAStandby() {
+	primary, standbys := s.letsThePrimaryCommitAlone()
+	s.incus("delete", standbys[0])
+	s.deleteKeptVolumes(false)
+	s.incus("delete", primary)
+	s.incus("start", standbys[1])
+	time.Sleep(10 * time.Second)
+	s.types("terraform apply")
 }
 
 func (s *crashScene) losesThePrimaryForGood() {

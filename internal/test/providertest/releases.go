@@ -419,7 +419,7 @@ func (r *TestResource) MustStayAsItIs(name string) {
 	config, before := r.Arguments(), r.State
 	r.MustPlanNothing(name+" without a refresh", config)
 	r.MustNot("refresh "+name, r.Refresh())
-	if r.mayUpdate {
+	if r.mayUpdate || r.GainsAnUpdate {
 		r.MustKeepItsData(name, config)
 		return
 	}
@@ -483,7 +483,7 @@ func (r *TestResource) MustPlanNothing(name string, config Values) {
 	r.T.Helper()
 	c := r.Plan(config)
 	r.MustNot("plan "+name, c.Diagnostics)
-	if differences, _ := r.State.Diff(c.Planned); len(differences) > 0 && !r.mayUpdate {
+	if differences, _ := r.State.Diff(c.Planned); len(differences) > 0 && !r.mayUpdate && !r.GainsAnUpdate {
 		r.T.Errorf("after an upgrade of the provider, %s would change: %v\n%s", name, differences, StoredAdvice)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/major"
 )
 
@@ -225,11 +226,17 @@ func (w *World) BridgeOf(instance string) incus.Network {
 	return n
 }
 
-// FirewallAdmits reports whether an ACL on the bridge of the instance to allows traffic from the bridge of the instance from.
+// FirewallAdmits reports whether an ACL on the bridge of the instance to allows traffic from the instance from, by its address or its subnet.
 func (w *World) FirewallAdmits(from, to string) bool {
 	_, subnet, _ := net.ParseCIDR(w.BridgeOf(from).Config["ipv4.address"])
+	senders := []string{subnet.String()}
+	if sender, err := w.Incus.Client(w.T).GetInstanceFull(w.T.Context(), from); err == nil {
+		for _, address := range inventory.AddressesOf(*sender) {
+			senders = append(senders, address.String())
+		}
+	}
 	allows := func(rule incus.NetworkACLRule) bool {
-		return rule.Action == "allow" && slices.Contains(strings.Split(rule.Source, ","), subnet.String())
+		return rule.Action == "allow" && slices.ContainsFunc(strings.Split(rule.Source, ","), func(source string) bool { return slices.Contains(senders, source) })
 	}
 
 	for name := range strings.SplitSeq(w.BridgeOf(to).Config["security.acls"], ",") {

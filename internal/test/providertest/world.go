@@ -215,6 +215,8 @@ type TestResource struct {
 	State    tftypes.Value
 	Private  []byte
 	Identity *tfprotov6.ResourceIdentityData
+	// GainsAnUpdate is set for a recorded resource that an upgrade updates, as the changelog says. It then only has to keep its data.
+	GainsAnUpdate bool
 }
 
 // The Terraform resource types.

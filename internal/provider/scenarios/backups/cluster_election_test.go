@@ -6,8 +6,10 @@ import (
 	"maps"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/controlport"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/backuptest"
@@ -17,20 +19,22 @@ import (
 // waitingFile marks a member that waits for a leader, and passwordFile has the password that a member uses.
 const waitingFile, passwordFile = "/waiting", "/password"
 
-func (replicated) LacksLeader(ctx context.Context, c renderer.Cluster) bool {
+func (replicated) LacksLeader(ctx context.Context, c renderer.Cluster) (lacks bool, last string) {
 	return slices.ContainsFunc(c.Running(), func(p renderer.Peer) bool {
 		text, _, _ := c.Machine.ReadFile(ctx, p.Instance, waitingFile)
 		return text != ""
-	})
+	}), ""
 }
 
 func (r replicated) Elect(ctx context.Context, c renderer.Cluster, _ renderer.Election) (renderer.Elected, error) {
+	var err error
 	for _, c.Self = range c.Running() {
-		if err := errors.Join(r.Join(ctx, c), c.Machine.RemoveAll(ctx, c.Self.Instance, waitingFile)); err != nil {
-			return renderer.Elected{}, err
-		}
+		err = errors.Join(err, r.Join(ctx, c))
 	}
-	return renderer.Elected{}, nil
+	for _, peer := range c.Running() {
+		err = errors.Join(err, c.Machine.RemoveAll(ctx, peer.Instance, waitingFile))
+	}
+	return renderer.Elected{}, err
 }
 
 func (replicated) EndElection(context.Context, renderer.Cluster) error { return nil }
@@ -135,4 +139,26 @@ func TestRemovedMemberKeepsItsVolumeUnlessItReplicates(t *testing.T) {
 			t.Errorf("a member that is %q: %d volumes are left, want %d", condition, got, volumes)
 		}
 	}
+}
+
+func TestVolumeThatARebuildHasKeptNeverResumes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d := newDatabase(t, backuptest.NewRepository())
+		d.MustApply(d.config)
+		d.write("a")
+		d.Appends("db-0-g0", Rows, " and an abandoned history")
+		d.Incus.Remove("db-0-g0")
+		d.repair()
+
+		d.Incus.Remove("db-0-g1")
+		for _, v := range d.Incus.Volumes() {
+			if v.Name == "db-0-data-g1" {
+				d.Must(d.Incus.Client(t).UseTarget(v.Location).DeleteStoragePoolVolume(t.Context(), incustest.DefaultPool, v.Name))
+			}
+		}
+		d.Appends("db-1-g0", waitingFile, "yes")
+		d.repair()
+		d.has("db", 3, "a")
+	})
 }

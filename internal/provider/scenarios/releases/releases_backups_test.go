@@ -90,7 +90,9 @@ func TestTheRestorePointOfAClusterOpens(t *testing.T) {
 	t.Parallel()
 	forEachRelease(t, recording.WithClusterBackups, "cluster.json", func(t *testing.T, _ *World, resources map[string]*TestResource) {
 		keys := resources["keys"]
+		keys.GainsAnUpdate = true // its control port is closed
 		keys.MustStayAsItIs("keys")
+		keys.GainsAnUpdate = false
 		upgradeAgent(resources["offsite"])
 		keys.MustStayAsItIs("keys")
 		const point = "keys-g0-v3.5.16"

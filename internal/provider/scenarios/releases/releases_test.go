@@ -25,6 +25,10 @@ func deployedBy(release string) string {
 // that connects to a port.
 var readingCommand = regexp.MustCompile(`"command":\["(patroni","--version"|[/a-z-]+/galera/member","status"|sh","-c","export LC_ALL=C\\nhas\(\))`)
 
+// updatesOfAnUpgrade has the strategy for each recorded App that gains from an update: etcd and Patroni close their control ports, Galera gets a safer
+// recovery, and Prometheus can no longer be stopped by anyone.
+var updatesOfAnUpgrade = map[string]string{"dcs": "in-place", "db": "in-place", "galera": "quorum", "prometheus": "recreate"}
+
 func TestEarlierReleasesOpen(t *testing.T) {
 	t.Parallel()
 	for _, release := range recording.Releases {
@@ -33,20 +37,27 @@ func TestEarlierReleasesOpen(t *testing.T) {
 			w, resources := Replay(t, deployedBy(release))
 			for name, r := range resources {
 				config := r.Arguments()
+				strategy, gains := updatesOfAnUpgrade[name]
+				r.GainsAnUpdate = gains
 				r.MustPlanNothing(name+" without a refresh", config)
 				before := At(r.State, "instances")
 				r.MustNot("refresh "+name, r.Refresh())
-				if after := At(r.State, "instances"); name != "vrrp" && after != before {
+				if after := At(r.State, "instances"); name != "vrrp" && !gains && after != before {
 					t.Errorf("the refresh has changed the instances of %s from %s to %s", name, before, after)
 				}
 				r.MustPlanNothing(name, config)
+				if gains {
+					r.Plan(config).Expect(t, "rollout_plan.strategy", strategy)
+				}
 			}
 			isWrite := func(r incustest.Request) bool { return r.Mutating() && !readingCommand.Match(r.Body) }
 			if n := w.Incus.Count(isWrite); n > 0 {
 				t.Errorf("refresh and plan have sent %d writes", n)
 			}
 			for name, r := range resources {
-				r.MustKeepItsData(name, r.Arguments())
+				if strategy := updatesOfAnUpgrade[name]; strategy == "" || strategy == "in-place" { // a replacement needs the real image
+					r.MustKeepItsData(name, r.Arguments())
+				}
 			}
 			for name, r := range resources {
 				r.MustNot("destroy "+name, r.Destroy())
@@ -86,7 +97,7 @@ func TestValuesOfFormat0GetTheirPresentMeaning(t *testing.T) {
 func TestOnlyAnApplyOfTheAppRewritesFormat0(t *testing.T) {
 	t.Parallel()
 	w, resources := Replay(t, deployedBy("f085d6d"))
-	for _, name := range []string{"shop", "proxy", "site", "vrrp", "prometheus", "nas"} {
+	for _, name := range []string{"shop", "proxy", "site", "vrrp", "nas"} {
 		r := resources[name]
 		r.MustNot("refresh", r.Refresh())
 		before := w.Incus.Instances()

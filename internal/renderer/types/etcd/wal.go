@@ -35,6 +35,9 @@ const (
 
 const segmentName = "%016x-%016x.wal" // sequence number, and index of the first entry
 
+// spareSuffix ends the name of the copy that commitLog keeps while it rewrites a segment. etcd ignores such a file.
+const spareSuffix = ".spare"
+
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // logPosition identifies an entry of the log. Of two logs of one cluster, the one with the later position has every committed entry of the other.
@@ -51,8 +54,10 @@ type segment struct {
 	state           message
 	entry, snapshot logPosition // the last of each; zero if there is none
 	crc             uint32
+	size            int // of the complete records
 	// intact is the part of the file before a record that a power failure has left incomplete. It is empty if there is no such record.
-	intact string
+	intact  string
+	isSpare bool // intact comes from the copy
 }
 
 func (s segment) cluster() uint64 { return decode(s.metadata).numbers[2] }
@@ -70,17 +75,27 @@ func (f dataFolder) readLog(ctx context.Context) (last segment, err error) {
 	if err != nil {
 		return last, fmt.Errorf("could not read %s in %s: %w", f.logFolder(), f.peer.Instance, err)
 	}
-	slices.Sort(names)
-	for _, name := range slices.Backward(names) {
+	read := func(name string) (content string) {
+		if slices.Contains(names, name) && err == nil {
+			content, _, err = f.machine.ReadFile(ctx, f.peer.Instance, path.Join(f.logFolder(), name))
+		}
+		return content
+	}
+	for _, file := range slices.Backward(slices.Sorted(slices.Values(names))) {
+		name := strings.TrimSuffix(file, spareSuffix)
 		if !strings.HasSuffix(name, ".wal") {
 			continue
 		}
-		content, _, err := f.machine.ReadFile(ctx, f.peer.Instance, path.Join(f.logFolder(), name))
+		s := parseSegment(name, read(name))
+		if spare := read(name + spareSuffix); parseSegment(name, spare).size > s.size { // commitLog was interrupted
+			s = parseSegment(name, spare)
+			s.intact, s.isSpare = spare, true
+		}
 		if err != nil {
 			return last, fmt.Errorf("could not read %s in %s: %w", path.Join(f.logFolder(), name), f.peer.Instance, err)
 		}
-		s := parseSegment(name, content)
-		if last.name == "" {
+
+		if last.state.numbers[1] == 0 && last.entry.index == 0 && last.snapshot.index == 0 { // there is no later segment, or it is empty
 			last = s
 		}
 		if last.entry = s.entry; s.entry.index > 0 {
@@ -105,6 +120,7 @@ func parseSegment(name, content string) segment {
 			break
 		}
 		rest = rest[8+length+padding:]
+		s.size = len(content) - len(rest)
 	}
 	return s
 }
@@ -130,7 +146,7 @@ func (s *segment) add(record message) bool {
 	return true
 }
 
-// commitLog marks all entries as committed. It appends a segment instead of changing one, so that an interruption can't damage the log.
+// commitLog marks all entries as committed. It appends a segment, and changes one only if it has a copy, so that an interruption loses nothing.
 func (f dataFolder) commitLog(ctx context.Context, last segment) error {
 	if last.state.numbers[3] >= last.end().index {
 		return nil
@@ -148,13 +164,16 @@ func (f dataFolder) commitLog(ctx context.Context, last segment) error {
 	if last.intact != "" { // etcd cuts off an incomplete record only in the last segment
 		files = slices.Insert(files, 0, [2]string{last.name, last.intact})
 	}
+	if last.intact != "" && !last.isSpare {
+		files = slices.Insert(files, 0, [2]string{last.name + spareSuffix, last.intact})
+	}
 	for _, file := range files {
 		at := path.Join(f.logFolder(), file[0])
 		if err := f.machine.PushFile(ctx, f.peer.Instance, renderer.File{Path: at, Content: file[1], Mode: 0o600, UID: uid, GID: gid}); err != nil {
 			return fmt.Errorf("could not write %s in %s: %w", at, f.peer.Instance, err)
 		}
 	}
-	return nil
+	return f.remove(ctx, path.Join(f.logFolder(), last.name+spareSuffix))
 }
 
 // commitAll returns the content of a segment that follows s, and says that all entries are committed.

@@ -46,11 +46,19 @@ func TestWholeLogIsCommittedBeforeTheFounderStarts(t *testing.T) {
 	whole += strings.Repeat("\x00", -len(whole)&7)
 	torn, _ := appendRecord(nil, 0, entryRecord, encodeNumbers(0, 2, 61))
 
-	for name, log := range map[string]string{"after a kill": logOf(7, 2, 60, 58), "with an incomplete record": whole + string(torn[:len(torn)-8])} {
+	only := fmt.Sprintf(segmentName, 0, 0)
+	for name, files := range map[string]map[string]string{
+		"after a kill":                   {only: logOf(7, 2, 60, 58)},
+		"with an incomplete record":      {only: whole + string(torn[:len(torn)-8])},
+		"interrupted in its repair":      {only: "", only + spareSuffix: whole},
+		"interrupted in the new segment": {only: whole, fmt.Sprintf(segmentName, 1, 61): ""},
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := withData(t, map[string]int{"0/old": 50})
 			h, folder := s.hosts["dcs-0-g1"], path.Join(DataPath, "old/member/wal")
-			h.Write(t, path.Join(folder, fmt.Sprintf(segmentName, 0, 0)), log)
+			for file, content := range files {
+				h.Write(t, path.Join(folder, file), content)
+			}
 			s.must(s.found(t.Context(), false))
 
 			first := parseSegment("", h.Read(t, path.Join(folder, fmt.Sprintf(segmentName, 0, 0))))

@@ -57,8 +57,27 @@ func readStandby(ctx context.Context, p patroni, peer renderer.Peer) (standby, e
 	return standby{peer, own.Timeline, max(own.Xlog.Received, own.Xlog.Replayed), listed.Lag}, nil
 }
 
+// lastLeaderProgram prints the last primary of a cluster in synchronous mode. Patroni's API doesn't show it once the leader key has expired.
+const lastLeaderProgram = `import sys
+from patroni.config import Config
+from patroni.dcs import get_dcs
+print(get_dcs(Config(sys.argv[1])).get_cluster().sync.leader or "")`
+
 // LacksLeader implements renderer.Elector.
-func (r Renderer) LacksLeader(ctx context.Context, c renderer.Cluster) bool {
+func (r Renderer) LacksLeader(ctx context.Context, c renderer.Cluster) (lacks bool, last string) {
+	if !r.awaitNoElection(ctx, c) {
+		return false, ""
+	}
+	for _, peer := range c.Running() {
+		if name, err := (inside{c.Machine, peer.Instance}).run(ctx, "read the last primary", []string{"python3", "-c", lastLeaderProgram, configDir}, ""); err == nil {
+			return true, strings.TrimSpace(name)
+		}
+	}
+	return true, ""
+}
+
+// awaitNoElection reports whether the cluster still has no primary after the time that an election takes.
+func (r Renderer) awaitNoElection(ctx context.Context, c renderer.Cluster) bool {
 	if !managed(c.App) {
 		return false
 	}

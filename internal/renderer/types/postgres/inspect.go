@@ -46,7 +46,7 @@ func (r Renderer) Inspect(ctx context.Context, c renderer.Cluster) renderer.Insp
 	if config, err := p.forMember(primary).config(ctx); err == nil {
 		healthy := slices.DeleteFunc(slices.Collect(maps.Values(found.Members)), func(m renderer.Member) bool { return m.Condition != renderer.Healthy })
 		maps.Copy(found.Risks, patroniRisks(c.App, v, config, own, primary.Name, len(healthy) >= c.App.Replicas))
-		maps.Copy(found.Risks, serverRisks(ctx, c.App, inside{c.Machine, primary.Name}, config))
+		maps.Copy(found.Risks, serverRisks(ctx, c, inside{c.Machine, primary.Name}, config))
 	}
 	return found
 }

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -50,7 +51,7 @@ func (s logicalSlot) risk(primary string) string {
 		"-s slots.%[1]s.plugin=%[4]s -s slots.%[1]s.database=%[5]s`", s.name, primary, configDir, quote(s.plugin), quote(s.database))
 }
 
-// checkSlotsAreListed returns an error if a switchover would lose a logical slot.
+// checkSlotsAreListed returns an error if a switchover would lose a logical slot, because Patroni doesn't copy it.
 func checkSlotsAreListed(ctx context.Context, a renderer.App, primary inside, config object) error {
 	unlisted, err := unlistedSlots(ctx, a, primary, config)
 	if err != nil || len(unlisted) == 0 {
@@ -58,6 +59,31 @@ func checkSlotsAreListed(ctx context.Context, a renderer.App, primary inside, co
 	}
 	return fmt.Errorf("%w: %s", errManual, unlisted[0].risk(primary.instance))
 }
+
+// checkSlotsAreCopied returns an error unless the primary's logical slots are listed, and one of the standbys has them all.
+func checkSlotsAreCopied(ctx context.Context, c renderer.Cluster, primary inside, config object) error {
+	if err := checkSlotsAreListed(ctx, c.App, primary, config); err != nil {
+		return err
+	}
+	if listed, _ := config["slots"].(object); len(listed) == 0 {
+		return nil
+	}
+
+	wanted, err := logicalSlots(ctx, c.App, primary)
+	if err != nil {
+		return err
+	}
+	for _, standby := range targets(c.Peers, primary.instance) {
+		if err = checkHasSlots(ctx, c.App, inside{c.Machine, standby.Instance}, wanted); err == nil {
+			break
+		}
+	}
+	return err
+}
+
+var errNotCopied = errors.New("doesn't have the logical replication slot")
+
+const notCopiedAdvice = "If that lasts, check that the slot doesn't have failover = true, which keeps Patroni 4.1 and later from copying it"
 
 // checkHasSlots returns an error unless Patroni has copied all logical slots of the primary to a standby.
 func checkHasSlots(ctx context.Context, a renderer.App, standby inside, wanted []logicalSlot) error {
@@ -70,7 +96,7 @@ func checkHasSlots(ctx context.Context, a renderer.App, standby inside, wanted [
 	}
 	for _, slot := range wanted {
 		if !slices.Contains(have, slot) {
-			return fmt.Errorf("%s doesn't have the logical replication slot %s yet", standby.instance, slot.name)
+			return fmt.Errorf("%s %w %s yet. %s", standby.instance, errNotCopied, slot.name, notCopiedAdvice)
 		}
 	}
 	return nil

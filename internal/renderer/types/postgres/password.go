@@ -12,7 +12,7 @@ import (
 
 // errPassword means that the database rejects the replication password.
 var errPassword = errors.New("the secret \"replication\" is not the password of the role " + replicationUser + " in the database, so new instances can't copy the data: " +
-	"set the role's current password in secrets_wo, or increase secrets_wo_version to change it. " +
+	"set the role's current password in secrets_wo, and increase secrets_wo_version to change it once the cluster runs. " +
 	"If the App was never healthy, its volumes may contain a database without that role: delete these volumes")
 
 // checkPassword tests the replication password by connecting from the new instance to the leader. It returns an error only

@@ -92,7 +92,7 @@ func (r Renderer) checkSteady(ctx context.Context, c renderer.Cluster, step rend
 		return err
 	}
 	if movesLeader := step == renderer.StepReplace || step != renderer.StepAdd && c.Self.Instance == leader.Name; movesLeader {
-		if err := checkSlotsAreListed(ctx, c.App, inside{c.Machine, leader.Name}, config); err != nil {
+		if err := checkSlotsAreCopied(ctx, c, inside{c.Machine, leader.Name}, config); err != nil {
 			return err
 		}
 	}

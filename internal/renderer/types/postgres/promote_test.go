@@ -154,7 +154,7 @@ func TestWrongAPIPasswordIsReportedAtOnce(t *testing.T) {
 	a := newApp(t, nil)
 	a.Secrets["restapi"] = "wrong"
 	err := promote(t, f, a, "db-0-g0", "db-0-g1")
-	if err == nil || !strings.Contains(err.Error(), "secrets_wo = { restapi") || f.switched() != 2 || strings.Contains(err.Error(), "wrong") {
+	if err == nil || !strings.Contains(err.Error(), "secrets_wo = { restapi") || f.switched() != 1 || strings.Contains(err.Error(), "wrong") {
 		t.Error(err)
 	}
 	a.Secrets["restapi"] = "right"

@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	_ "embed"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -43,8 +44,8 @@ func patroniRisks(a renderer.App, v view, config object, own status, primary str
 }
 
 // serverRisks returns the risks that PostgreSQL reports on the primary, except those that the App's parameters ask for. It returns none if a query fails.
-func serverRisks(ctx context.Context, a renderer.App, primary inside, config object) map[string]string {
-	risks := map[string]string{}
+func serverRisks(ctx context.Context, c renderer.Cluster, primary inside, config object) map[string]string {
+	a, risks := c.App, map[string]string{}
 	text, _ := primary.run(ctx, "look for risks", psql(a, socketDir), risksQuery)
 	for line := range strings.Lines(text) {
 		if key, sentence, found := strings.Cut(strings.TrimSpace(line), "\t"); found {
@@ -62,6 +63,11 @@ func serverRisks(ctx context.Context, a renderer.App, primary inside, config obj
 		unlisted, _ := unlistedSlots(ctx, a, primary, config)
 		for _, slot := range unlisted {
 			risks["logical slot "+slot.name] = slot.risk(primary.instance)
+		}
+		if listed, _ := config["slots"].(object); len(unlisted) == 0 && len(listed) > 0 {
+			if err := checkSlotsAreCopied(ctx, c, primary, config); errors.Is(err, errNotCopied) {
+				risks["logical slots"] = "no standby of " + a.Name + " has all logical replication slots, so a failover would lose one. " + notCopiedAdvice
+			}
 		}
 	}
 	return risks

@@ -19,10 +19,15 @@ func (Renderer) ChangesSecrets(a renderer.App) bool { return managed(a) && !a.Al
 func (r Renderer) ChangeSecrets(ctx context.Context, c renderer.Cluster, replaces bool) error {
 	_, leader, err := r.findPrimary(ctx, c, patroniOf(c.App, c.Prober, renderer.Target{}))
 	if err != nil {
-		return fmt.Errorf("%w. Nothing was changed. Repair the cluster with the former secrets_wo_version first", err)
+		return fmt.Errorf("%w. No password was changed. Repair the cluster with the former passwords and secrets_wo_version first", err)
 	}
-	primary := inside{c.Machine, leader.Name}
+	if err := r.changePasswords(ctx, c, inside{c.Machine, leader.Name}, replaces); err != nil {
+		return fmt.Errorf("%w. Some of the new passwords may be in effect, and no rollback restores the former ones. Apply again with the new passwords", err)
+	}
+	return nil
+}
 
+func (r Renderer) changePasswords(ctx context.Context, c renderer.Cluster, primary inside, replaces bool) error {
 	secrets, err := file(secretsPath, secretConfig(c.App))
 	if err != nil {
 		return err

@@ -1,7 +1,9 @@
 package prometheus
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -163,7 +165,7 @@ func TestReloadChecksConfigurationFirst(t *testing.T) {
 	cases := map[string]struct {
 		promtool bool
 		want     error
-		asked    int // number of reload requests
+		asked    int // number of signals
 	}{
 		"global: {}": {true, nil, 1},
 		"broken":     {true, daemon.ErrRefused, 0},
@@ -173,15 +175,20 @@ func TestReloadChecksConfigurationFirst(t *testing.T) {
 		m := renderertest.NewMachine(t)
 		m.Write(t, Path, "old")
 		asked := 0
-		m.Programs["curl"] = func(args []string) incus.ExecResult {
-			if got := args[len(args)-1]; got != "http://127.0.0.1:9091/-/reload" {
-				t.Errorf("the reload request went to %s", got)
-			}
+		successful, succeededAt := 1, 0
+		m.Programs["sh kill"] = func([]string) incus.ExecResult {
 			asked++
-			if strings.Contains(m.Read(t, Path), "broken") {
-				return incus.ExecResult{Stdout: []byte("HTTP/1.0 500 Internal Server Error\r\n\r\nfailed to reload config: parsing YAML file " + Path)}
+			if successful = 0; !strings.Contains(m.Read(t, Path), "broken") {
+				successful, succeededAt = 1, asked
 			}
-			return incus.ExecResult{Stdout: []byte("HTTP/1.0 200 OK\r\n\r\n")}
+			return incus.ExecResult{}
+		}
+		m.Programs["curl"] = func(args []string) incus.ExecResult {
+			if got := args[len(args)-1]; got != "http://127.0.0.1:9091/metrics" {
+				t.Errorf("the request went to %s", got)
+			}
+			const metrics = "prometheus_config_last_reload_successful %d\nprometheus_config_last_reload_success_timestamp_seconds %d\n"
+			return incus.ExecResult{Stdout: fmt.Appendf(nil, "HTTP/1.0 200 OK\r\n\r\n"+metrics, successful, succeededAt)}
 		}
 		if c.promtool {
 			m.Programs["promtool"] = func(args []string) incus.ExecResult {
@@ -197,8 +204,23 @@ func TestReloadChecksConfigurationFirst(t *testing.T) {
 		if !errors.Is(err, c.want) || asked != c.asked || c.want == nil && after != config+"\n" || c.want != nil && after != "old" {
 			t.Errorf("%s: %v, the file contains %q after %d reload requests", config, err, after, asked)
 		}
-		if c.want != nil && !strings.Contains(err.Error(), "parsing YAML file "+Path) {
+		if cause := map[bool]string{true: "parsing YAML file " + Path, false: "the log of prometheus"}[c.promtool]; c.want != nil && !strings.Contains(err.Error(), cause) {
 			t.Errorf("%s: %v", config, err)
 		}
+	}
+}
+
+// withoutShell is an instance of a distroless image.
+type withoutShell struct{ renderer.Machine }
+
+func (withoutShell) Exec(context.Context, string, incus.ExecPost) (incus.ExecResult, error) {
+	return incus.ExecResult{}, incus.ErrCommandNotFound
+}
+
+func TestReloadWithoutAShellSaysWhatToDo(t *testing.T) {
+	a := prometheusApp(t, nil)
+	err := Renderer{}.Reload(t.Context(), withoutShell{}, a, "web-g0", renderertest.Desired(t, Renderer{}, a))
+	if err == nil || !strings.Contains(err.Error(), "a tag without -distroless") {
+		t.Errorf("got %v", err)
 	}
 }
