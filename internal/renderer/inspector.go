@@ -20,6 +20,8 @@ type Inspector interface {
 type Inspection struct {
 	// Outage is the reason why the cluster as a whole fails its health check, such as a missing leader; nil if it passes.
 	Outage error
+	// WayOut tells the user how to end the outage, in sentences without the final period. It is optional.
+	WayOut string
 	// Members holds at least the running members, keyed by instance name.
 	Members map[string]Member
 	// Risks describes each threat to a cluster that still works, such as a disk that is filling up, in one sentence. A risk keeps its key from one

@@ -29,7 +29,7 @@ func (m *Cluster) Leader(ctx context.Context) (leader renderer.Peer, others []Fo
 
 	found := inspector.Inspect(ctx, c)
 	if found.Outage != nil {
-		return leader, nil, found.Outage
+		return leader, nil, errors.Join(found.Outage, errors.New(cmp.Or(found.WayOut, "Repair the cluster first")))
 	}
 	for _, p := range c.Peers {
 		switch member := found.Members[p.Instance]; {

@@ -42,6 +42,7 @@ type Findings struct {
 	IsUnknown bool
 
 	Outage   error             // set if the cluster as a whole is not healthy
+	WayOut   string            // how to end the outage; may be empty
 	Members  map[string]Member // by instance name
 	Risks    map[string]string // describes each danger to a cluster that still works, under a stable key
 	Warnings app.Warnings

@@ -30,7 +30,7 @@ func (e evidence) findings() Findings {
 	case e.inspection.Outage != nil && slices.ContainsFunc(e.app.Instances(), e.isStarting): // the cluster may still be coming up
 		return Findings{IsUnknown: true}
 	case e.inspection.Outage != nil:
-		return Findings{Outage: e.inspection.Outage}
+		return Findings{Outage: e.inspection.Outage, WayOut: e.inspection.WayOut}
 	case len(e.inspection.Members) == 0:
 		return Findings{}
 	}

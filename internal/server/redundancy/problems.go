@@ -191,6 +191,9 @@ func clusterProblems(a inventory.App, found Findings) (problems []Problem) {
 	if found.Outage != nil {
 		text := fmt.Sprintf("the cluster %s is not healthy", a.Name)
 		advice := "See " + app.ManualURL + "guides/operate-site.md#if-a-cluster-is-down"
+		if found.WayOut != "" {
+			advice = found.WayOut + ". " + advice
+		}
 		return []Problem{{Kind: Outage, Subject: "cluster " + a.Name, Text: text, Advice: advice, Cause: found.Outage}}
 	}
 

@@ -59,7 +59,9 @@ func TestOfficialCopyLeavesTheOriginalAlone(t *testing.T) {
 	if len(s.backupsOf("keys")) == 0 {
 		t.Error("keys has no backup")
 	}
-	t.Log(run.planned())
+	if plan := run.planned(); strings.Contains(plan, `App "keys"`) {
+		t.Errorf("the plan has a warning for etcd with authentication:\n%s", plan)
+	}
 	s.Exec(t, s.project, "keys-0-g0", "etcdctl", "--user", "root:secret", "auth", "disable")
 
 	t.Log("the copy starts although its wal_level allows no logical slot, and takes no row while the original is away")
@@ -73,5 +75,8 @@ func TestOfficialCopyLeavesTheOriginalAlone(t *testing.T) {
 
 	t.Log("a restore that can't start says why")
 	broken := patroniApp("broken", `shared_preload_libraries = "missing"`, backedUp(latest, `from = "db"`))
-	says(t, run.fails(config+broken), `could not access file "missing"`)
+	refusal := run.fails(config + broken)
+	if says(t, refusal, `could not access file "missing"`); strings.Contains(refusal, "healthy_deadline") {
+		t.Errorf("the apply has waited for its deadline:\n%s", refusal)
+	}
 }

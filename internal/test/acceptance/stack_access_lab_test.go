@@ -22,6 +22,7 @@ resource "homelabops_app" "client" {
   name        = each.key
   type        = "generic-stateless"
   image       = "example/service:1"
+  replicas    = 1
   upstreams   = each.value
   environment = { ROUND = "%d" }
   rollout     = { min_healthy_time = "1s", settle_time = "1s", drain_timeout = "1s" }
@@ -38,7 +39,7 @@ func TestOfficialServiceAdmitsOnlyTheAppThatNamesIt(t *testing.T) {
 		run.apply(s.provider() + fmt.Sprintf(serviceWithClients, round))
 		url := "http://" + s.addressOf("shop-db") + ":8080/name"
 		for name, isAdmitted := range map[string]bool{"named": true, "neighbour": false} {
-			err := s.exec(t.Context(), fmt.Sprintf("%s-g%d", name, round), "wget -qT3 -O- "+url)
+			err := s.exec(t.Context(), fmt.Sprintf("%s-g%d", name, round), "timeout 5 wget -qO- "+url)
 			if (err == nil) != isAdmitted || err != nil && !strings.Contains(err.Error(), "refused") {
 				t.Errorf("round %d: %s gets %v", round, name, err)
 			}
@@ -49,7 +50,7 @@ func TestOfficialServiceAdmitsOnlyTheAppThatNamesIt(t *testing.T) {
 	mustShell(t, "nft flush ruleset")
 	await(t, "the plan notices the flush", func() bool { return strings.Contains(run.planned(), nftables.Title) })
 	run.apply(s.provider() + fmt.Sprintf(serviceWithClients, 1))
-	if s.exec(t.Context(), "neighbour-g1", "wget -qT3 -O- "+s.addressOf("shop-db")+":8080/name") == nil {
+	if s.exec(t.Context(), "neighbour-g1", "timeout 5 wget -qO- "+s.addressOf("shop-db")+":8080/name") == nil {
 		t.Error("the apply has not isolated the stack again")
 	}
 	run.destroy()

@@ -20,7 +20,7 @@ import (
 
 // forceAdvice returns the way out for a cluster without a primary.
 func forceAdvice(a renderer.App) string {
-	return fmt.Sprintf("If the last primary's instance or volume still exists, bring its node back and run `terraform apply`, which loses nothing. "+
+	return fmt.Sprintf("If the last primary's instance or volume still exists, make sure that its node runs, and run `terraform apply`, which loses nothing. "+
 		"Otherwise `homelabops switchover %s --force` promotes the standby with the latest data", a.Name)
 }
 

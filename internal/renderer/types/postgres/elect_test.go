@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -89,10 +90,10 @@ func TestRewindStaysOffWhileAMemberMayHaveOtherWrites(t *testing.T) {
 func TestOutageNamesThePositionsAndTheWayOut(t *testing.T) {
 	t.Parallel()
 	f, c := leaderless(t, 3)
-	outage := f.inspect(c.App).Outage
+	found := f.inspect(c.App)
 	for _, want := range []string{"a is a standby at 0/384 on timeline 1, at least 100 B behind", "b is a standby at 0/3E8", "switchover db --force"} {
-		if outage == nil || !strings.Contains(outage.Error(), want) {
-			t.Errorf("got %v, want %q", outage, want)
+		if text := fmt.Sprint(found.Outage, found.WayOut); !strings.Contains(text, want) {
+			t.Errorf("got %s, want %q", text, want)
 		}
 	}
 }

@@ -333,6 +333,7 @@ func (f *fakeCluster) machine(instance string) *renderertest.Machine {
 	m := f.machines[instance]
 	if m == nil {
 		m = renderertest.NewMachine(f.t)
+		m.Programs["sh journalctl"] = func([]string) incus.ExecResult { return incus.ExecResult{} }
 		m.Programs["sh chown"] = func([]string) incus.ExecResult { return incus.ExecResult{} }
 		m.Programs["sh psql"] = func([]string) incus.ExecResult { return incus.ExecResult{} }
 		m.Programs["sh pg_controldata"] = func([]string) incus.ExecResult { return incus.ExecResult{} }

@@ -29,7 +29,7 @@ func (r Renderer) Inspect(ctx context.Context, c renderer.Cluster) renderer.Insp
 
 	v, primary, err := r.findPrimary(ctx, c, p)
 	if err != nil {
-		return renderer.Inspection{Outage: fmt.Errorf("%w. %s", err, forceAdvice(c.App))}
+		return renderer.Inspection{Outage: err, WayOut: forceAdvice(c.App)}
 	}
 
 	found := renderer.Inspection{Members: map[string]renderer.Member{}}

@@ -127,12 +127,18 @@ func (r Renderer) keepOnlyFirstData(ctx context.Context, c renderer.Cluster, fir
 	return nil
 }
 
-// failedStarts is how many checks may find that PostgreSQL has failed to start. Patroni tries again every loop_wait.
-const failedStarts = 60
+const (
+	// failedStarts is how often PostgreSQL may fail to start before awaitPrimary gives up. Patroni would try again forever.
+	failedStarts = 3
+	// checksPerLogRead is how many checks of the state go by between two looks at the log.
+	checksPerLogRead = 10
+)
 
 // awaitPrimary waits until a server has recovered its data and accepts writes. An error quotes the server's log, which a rollback deletes.
 func (r Renderer) awaitPrimary(ctx context.Context, machine renderer.Machine, p patroni) error {
-	for failures := 0; ; {
+	server := inside{machine, p.target.Instance}
+	earlier := readLog(ctx, server).failedStarts()
+	for check := 1; ; check++ {
 		current, err := p.status(ctx)
 		if err == nil && current.writer() {
 			return nil
@@ -140,28 +146,13 @@ func (r Renderer) awaitPrimary(ctx context.Context, machine renderer.Machine, p 
 		if err == nil {
 			err = fmt.Errorf("the state of PostgreSQL is %q, and its role is %q", current.State, current.Role)
 		}
-		if current.State == "start failed" {
-			failures++
-		}
 
-		if failures >= failedStarts || r.wait(ctx, checkInterval) != nil {
-			return fmt.Errorf("%s has not become the primary: %w%s", p.target.Instance, errors.Join(context.Cause(ctx), err),
-				lastErrors(ctx, inside{machine, p.target.Instance}))
+		// Patroni's state doesn't tell a failed start from a long recovery.
+		keepsFailing := check%checksPerLogRead == 0 && readLog(ctx, server).failedStarts() >= earlier+failedStarts
+		if keepsFailing || r.wait(ctx, checkInterval) != nil {
+			return fmt.Errorf("%s has not become the primary: %w%s", server.instance, errors.Join(context.Cause(ctx), err), readLog(ctx, server).errors())
 		}
 	}
-}
-
-// lastErrors returns the last distinct errors of Patroni and PostgreSQL as a paragraph for an error message, or "" if there are none.
-func lastErrors(ctx context.Context, i inside) string {
-	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
-	defer stop()
-	const script = `{ tail -n 500 /var/log/patroni.log; journalctl -q -n 500 -u patroni; } 2>/dev/null |
-		grep -oE '(FATAL|PANIC|ERROR|HINT): .*' | grep -v 'the database system is' | awk '!seen[$0]++' | tail -n 8`
-	text, _ := i.sh(ctx, "read the log", script)
-	if text == "" {
-		return ""
-	}
-	return "\n\nIts log has these errors:\n" + strings.TrimSpace(text)
 }
 
 // createRolesSQL creates the roles that Patroni itself creates only in a new database. Data that comes from a server without Patroni lacks them.
