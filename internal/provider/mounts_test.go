@@ -16,7 +16,8 @@ func newContainerWorld(t *testing.T, server incustest.Option, login ...string) *
 	w := NewWorldUnconfigured(t, server)
 	remote := Values{"server": WorkRegistry, "protocol": "oci"}
 	if len(login) > 0 {
-		remote["username"], remote["password"], remote["send_login"] = login[0], login[1], true
+		remote["username"], remote["password"] = login[0], login[1]
+		remote["send_login"] = true
 	}
 	w.Configure(Values{"image_remotes": Values{"work": remote}, "trust_images": true})
 	w.Incus.AddRemoteImage(WorkRegistry, "oci", "web:1", "1")

@@ -114,8 +114,8 @@ func (p *Provider) Schema(_ context.Context, _ provider.SchemaRequest, resp *pro
 			},
 			"trust_images": schema.BoolAttribute{
 				Optional: true,
-				MarkdownDescription: "Whether to deploy container images on an Incus that seems to lack a [security fix](../guides/install.md#security-fixes), " +
-					"without which an image can run code as root on the server. Defaults to `false`.",
+				MarkdownDescription: "Whether to deploy container images on an Incus that seems to lack a " +
+					"[security fix](../guides/install.md#security-fixes), without which an image can run code as root on the server. Defaults to `false`.",
 			},
 			"image_remotes": schema.MapNestedAttribute{
 				Optional:            true,

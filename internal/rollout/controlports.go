@@ -70,7 +70,7 @@ func (r *run) admitNew(ctx context.Context, rep *replica) error {
 func (r *run) admit(ctx context.Context, started *health.Monitored, deadline time.Time) error {
 	upstreams := r.want.App.Named()
 	isClient := slices.ContainsFunc(upstreams, func(name string) bool { return hasPortFilter(r.seen.Project, name) })
-	if r.want.App.IsService() || !isClient && len(r.controlPorts()) == 0 {
+	if r.want.App.IsService() || (!isClient && len(r.controlPorts()) == 0) {
 		return nil
 	}
 	if err := r.checker.AwaitAddress(ctx, started, deadline); err != nil {

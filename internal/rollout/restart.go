@@ -59,7 +59,9 @@ func NotRestarted(instance string) app.Warning {
 
 // withDeployed locks a deployed App, and calls do with a run whose plan changes nothing. doing names the task in error messages, such as "restart
 // it".
-func (e *Engine) withDeployed(ctx context.Context, want plan.Request, doing string, check func(inventory.App) error, do func(context.Context, *run) error) error {
+func (e *Engine) withDeployed(ctx context.Context, want plan.Request, doing string, check func(inventory.App) error,
+	do func(context.Context, *run) error,
+) error {
 	name := want.App.Name
 	locked, ctx, release, err := e.lock(ctx, name)
 	if err != nil {

@@ -36,11 +36,12 @@ func (all PortRules) String() string {
 // ParsePortRules is the reverse of PortRules.String.
 func ParsePortRules(text string) (all PortRules, err error) {
 	for _, one := range strings.Split(text, "/")[1:] {
-		var rule PortRule
 		port, senders, _ := strings.Cut(one, "=")
-		if rule.Port, err = strconv.Atoi(port); err != nil {
+		number, err := strconv.Atoi(port)
+		if err != nil {
 			return nil, err
 		}
+		rule := PortRule{Port: number}
 		for _, sender := range strings.FieldsFunc(senders, func(r rune) bool { return r == ',' }) {
 			address, err := netip.ParseAddr(sender)
 			if err != nil {

@@ -37,7 +37,8 @@ const bashRequest = `exec 3<>"/dev/tcp/$1/$2" && cat >&3 && exec cat <&3`
 func (s swap) request(ctx context.Context, method string, port int, path string) (response, error) {
 	raw := fmt.Sprintf("%s %s HTTP/1.0\r\nHost: 127.0.0.1:%d\r\nContent-Length: 0\r\nConnection: close\r\n\r\n", method, path, port)
 	curl := []string{
-		"curl", "-q", "-g", "-sS", "-i", "--http1.0", "-X", method, "--noproxy", "*", "--max-time", postTimeout, fmt.Sprintf("http://127.0.0.1:%d%s", port, path),
+		"curl", "-q", "-g", "-sS", "-i", "--http1.0", "-X", method, "--noproxy", "*", "--max-time", postTimeout,
+		fmt.Sprintf("http://127.0.0.1:%d%s", port, path),
 	}
 	address := []string{"127.0.0.1", strconv.Itoa(port)}
 	for _, tool := range []struct {

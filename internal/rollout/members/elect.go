@@ -56,7 +56,7 @@ func (m *Cluster) AdoptIfLeaderless(ctx context.Context) error {
 			m.lastLeader = key
 		}
 	}
-	if !lacksLeader || !isComplete && m.lastLeader == "" {
+	if !lacksLeader || (!isComplete && m.lastLeader == "") {
 		return nil
 	}
 

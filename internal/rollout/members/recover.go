@@ -65,7 +65,8 @@ func (m *Cluster) Recover(ctx context.Context) {
 	const title = "Cluster recovery incomplete"
 	recoverer, ok := m.Type.(renderer.Recoverer)
 	_, isElector := m.Type.(renderer.Elector)
-	if !ok && !(isElector && m.Plan.Order == plan.Members) || m.Plan.Forming {
+	startsAll := ok || (isElector && m.Plan.Order == plan.Members)
+	if !startsAll || m.Plan.Forming {
 		return
 	}
 

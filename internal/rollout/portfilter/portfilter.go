@@ -108,7 +108,8 @@ func (u Updater) Outdated(ctx context.Context, all inventory.Project, ports Choi
 	wanted := controlport.Admitting(all, u.App)
 	for _, raw := range all.OfApp(u.App) {
 		wanted.Ports = ports(controlport.FilterOf(raw.Config).Ports)
-		if wanted.Server, err = u.gatewayOf(ctx, raw); err != nil {
+		wanted.Server, err = u.gatewayOf(ctx, raw)
+		if err != nil {
 			return nil, err
 		}
 		// A candidate that has not started yet gets its filter before it joins.

@@ -61,7 +61,8 @@ func (f firewall) clientRules(ctx context.Context, name string, previous []incus
 			if at := slices.IndexFunc(previous, describedAs(rule.Description)); at >= 0 {
 				rule.Source = previous[at].Source
 			}
-			if rule.Source, err = clientSource(ctx, f.server, f.instances, name, rule.Source); err != nil {
+			rule.Source, err = clientSource(ctx, f.server, f.instances, name, rule.Source)
+			if err != nil {
 				return nil, err
 			}
 			all = append(all, rule)

@@ -229,7 +229,8 @@ func added(i *inventory.Instance, want Rendered) []string {
 		}
 	}
 	for key := range i.Config {
-		if lines, _ := renderer.CutPortFilter(i.Config[key]); key == renderer.RawLXCKey && (lines == "" || strings.HasPrefix(lines, renderer.SignalConfig(""))) {
+		lines, _ := renderer.CutPortFilter(i.Config[key])
+		if key == renderer.RawLXCKey && (lines == "" || strings.HasPrefix(lines, renderer.SignalConfig(""))) {
 			continue
 		}
 		if _, set := want.Spec.InPlace.Config[key]; set || inventory.IsBootDefault(i.Config, key) {

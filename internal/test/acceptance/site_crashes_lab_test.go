@@ -329,7 +329,7 @@ func (s *crashScene) galeraSequence(random *rand.Rand) {
 	}
 }
 
-func TestOfficialCrashesLoseNoRow(t *testing.T) {
+func TestTortureOfficialCrashesLoseNoRow(t *testing.T) {
 	cluster := newCrashCluster(t)
 	const sequences = 5
 	for n, app := range []struct {

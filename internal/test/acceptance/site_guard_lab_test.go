@@ -20,13 +20,13 @@ resource "homelabops_stack" "stranger" {
 }
 `
 
-// TestOfficialSiteGuardsItsDatabase closes the site's control ports, changes its passwords, and takes its primary away.
+// TestOfficialSiteGuardsItsDatabase closes the site's control ports, weakens its protection by hand, and changes its passwords.
 func TestOfficialSiteGuardsItsDatabase(t *testing.T) {
 	s := newSite(t, "postgres/trixie", "haproxy/trixie")
 	g := operatedSite{s, newOperator(s.scene, s.run)}
 	s.choose("1.0.0", sitePostgres)
 	hasNoWarning(t, s.run.applies(s.example))
-	s.example += strangerStack
+	s.example += strangerStack + g.operator.monitor
 	s.run.apply(s.example)
 	s.run.settled()
 
@@ -34,6 +34,7 @@ func TestOfficialSiteGuardsItsDatabase(t *testing.T) {
 	g.closesThePortsOfADeployedCluster()
 	g.reportsWhatEndangersTheData()
 	g.changesAllPasswords()
+	g.changesPasswordsWhileANodeIsOff()
 	s.run.settled()
 }
 
@@ -116,7 +117,9 @@ func (s operatedSite) reportsWhatEndangersTheData() {
 	}
 	patronictl := "incus exec " + primary + " -- patronictl -c /etc/patroni "
 
+	paused := time.Now()
 	o.types(patronictl + "pause --wait")
+	o.hears(paused, "Patroni is paused")
 	followAdvice("Patroni is paused")
 	o.types(patronictl + "edit-config --force -s synchronous_mode=false")
 	followAdvice("synchronous_mode was turned off")
@@ -169,5 +172,27 @@ func (s operatedSite) changesAllPasswords() {
 	}
 	s.secondsUntil("/", time.Now())
 	says(s.t, s.operator.types("homelabops switchover pg-db"), "The primary is now") // needs the passwords for the API and for replication
+	s.secondsUntil("/", time.Now())
+}
+
+func (s operatedSite) changesPasswordsWhileANodeIsOff() {
+	o := s.operator
+	node := o.otherNode("m1", o.nodeOf("monitor-site"))
+	s.do(s.PowerOff(s.t.Context(), node))
+	s.waitUntilOffline(node)
+	s.secondsUntil("/", time.Now())
+
+	variables, err := os.ReadFile(filepath.Join(s.w.Dir, "terraform.tfvars"))
+	s.do(err)
+	s.run.file("terraform.tfvars", strings.NewReplacer("-77aa", "-88bb", "version = 2", "version = 3").Replace(string(variables)))
+	o.types("terraform apply")
+	s.secondsUntil("/", time.Now())
+
+	s.endFault(node)
+	o.within(5*time.Minute, "an apply has updated the node's instances", func() bool {
+		o.types("terraform apply")
+		status, _ := o.tries("homelabops status")
+		return !strings.Contains(status, "PROBLEM") && !strings.Contains(status, "starting")
+	})
 	s.secondsUntil("/", time.Now())
 }

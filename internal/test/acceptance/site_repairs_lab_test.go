@@ -153,6 +153,9 @@ func (s *crashScene) closesGalerasPorts() {
 		}
 	}
 
+	const withoutGalera = `mv /usr/lib/galera /usr/lib/elsewhere; /etc/homelab-ops/galera/member check; mv /usr/lib/elsewhere /usr/lib/galera`
+	says(s.t, s.Exec(s.t, s.project, s.writer(), "sh", "-c", withoutGalera), "it has no Galera", "no tag with -ubi")
+
 	_, err := s.inMember(s.writer(), "mariadb -pnot-a-real-secret -e 'set global innodb_flush_log_at_trx_commit = 2'")
 	s.do(err)
 	status, _ := s.tries("homelabops status " + s.name)

@@ -40,7 +40,7 @@ func TestOfficialServiceAdmitsOnlyTheAppThatNamesIt(t *testing.T) {
 		url := "http://" + s.addressOf("shop-db") + ":8080/name"
 		for name, isAdmitted := range map[string]bool{"named": true, "neighbour": false} {
 			err := s.exec(t.Context(), fmt.Sprintf("%s-g%d", name, round), "timeout 5 wget -qO- "+url)
-			if (err == nil) != isAdmitted || err != nil && !strings.Contains(err.Error(), "refused") {
+			if (err == nil) != isAdmitted || (err != nil && !strings.Contains(err.Error(), "refused")) {
 				t.Errorf("round %d: %s gets %v", round, name, err)
 			}
 		}

@@ -196,6 +196,7 @@ func TestCurrentTerraformInvokesActions(t *testing.T) {
 		config += fromPage(t, "templates/actions/"+name+".md", "", "hcl")
 	}
 	config = strings.Replace(config, `"pg-db"`, `"store"`, 1)
+	config += `action "homelabops_switchover" "forced" {` + "\nconfig {\nname = \"store\"\nforce = true\n}\n}\n"
 	run.apply(config + `action "homelabops_restart" "typo" {` + "\nconfig { name = \"shpo\" }\n}\n")
 
 	invoke := func(code int, action string, texts ...string) {
@@ -213,6 +214,7 @@ func TestCurrentTerraformInvokesActions(t *testing.T) {
 		t.Errorf("want one backup, got %v", all)
 	}
 	invoke(0, "switchover.db", "The primary is now store-")
+	invoke(1, "switchover.forced", "only the primary of a postgres App can be forced")
 	invoke(1, "restart.typo", "Restart failed", "It has:", "shop, store")
 	run.settled()
 

@@ -236,7 +236,8 @@ func (w *World) FirewallAdmits(from, to string) bool {
 		}
 	}
 	allows := func(rule incus.NetworkACLRule) bool {
-		return rule.Action == "allow" && slices.ContainsFunc(strings.Split(rule.Source, ","), func(source string) bool { return slices.Contains(senders, source) })
+		sources := strings.Split(rule.Source, ",")
+		return rule.Action == "allow" && slices.ContainsFunc(sources, func(source string) bool { return slices.Contains(senders, source) })
 	}
 
 	for name := range strings.SplitSeq(w.BridgeOf(to).Config["security.acls"], ",") {

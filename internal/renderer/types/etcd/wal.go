@@ -98,7 +98,8 @@ func (f dataFolder) readLog(ctx context.Context) (last segment, err error) {
 		if last.state.numbers[1] == 0 && last.entry.index == 0 && last.snapshot.index == 0 { // there is no later segment, or it is empty
 			last = s
 		}
-		if last.entry = s.entry; s.entry.index > 0 {
+		last.entry = s.entry
+		if s.entry.index > 0 {
 			break
 		}
 	}
@@ -128,7 +129,7 @@ func parseSegment(name, content string) segment {
 // add takes the next record into account. It returns false if the record is damaged.
 func (s *segment) add(record message) bool {
 	kind, crc := record.numbers[1], uint32(record.numbers[2])
-	if kind == 0 || kind != crcRecord && crc != crc32.Update(s.crc, castagnoli, record.data) {
+	if kind == 0 || (kind != crcRecord && crc != crc32.Update(s.crc, castagnoli, record.data)) {
 		return false
 	}
 	s.crc = crc

@@ -69,7 +69,8 @@ func (r Renderer) LacksLeader(ctx context.Context, c renderer.Cluster) (lacks bo
 		return false, ""
 	}
 	for _, peer := range c.Running() {
-		if name, err := (inside{c.Machine, peer.Instance}).run(ctx, "read the last primary", []string{"python3", "-c", lastLeaderProgram, configDir}, ""); err == nil {
+		name, err := inside{c.Machine, peer.Instance}.run(ctx, "read the last primary", []string{"python3", "-c", lastLeaderProgram, configDir}, "")
+		if err == nil {
 			return true, strings.TrimSpace(name)
 		}
 	}
@@ -181,9 +182,10 @@ func (r Renderer) awaitVacancy(ctx context.Context, c renderer.Cluster, force bo
 		before := found
 		found, err = r.readVacancy(ctx, c)
 		isSettled := slices.EqualFunc(before.standbys, found.standbys, func(a, b standby) bool { return a.compare(b) == 0 })
-		isComplete := len(found.absent) == 0 || force && (len(found.standbys) == len(c.Running()) || spent >= patience)
+		hasWaitedEnough := len(found.standbys) == len(c.Running()) || spent >= patience
+		isComplete := len(found.absent) == 0 || (force && hasWaitedEnough)
 		switch {
-		case err == nil && (found.primary.Instance != "" || isSettled && isComplete):
+		case err == nil && (found.primary.Instance != "" || (isSettled && isComplete)):
 			return found, nil
 		case err == nil && !isComplete:
 			err = fmt.Errorf("not all replicas take part in the election (%s). %s", found, forceAdvice(c.App))

@@ -19,7 +19,8 @@ func leaderless(t *testing.T, replicas int) (*fakeCluster, renderer.Cluster) {
 	a := newApp(t, nil)
 	a.Replicas = replicas
 	c := f.cluster(a, "")
-	c.Peers[0].Replica, c.Peers[1].Replica, c.Replicas = "0", "1", []string{"0", "1", "2"}[:replicas]
+	c.Peers[0].Replica, c.Peers[1].Replica = "0", "1"
+	c.Replicas = []string{"0", "1", "2"}[:replicas]
 	return f, c
 }
 
@@ -50,7 +51,7 @@ func TestElectionLosesWritesOnlyByForceAndKeepsTheirCopies(t *testing.T) {
 		if f.leader != row.leader || (err != nil) != (row.leader == "") || (elected.Loss != "") != row.mayLose {
 			t.Errorf("%s: the leader is %q, with %+v and %v", name, f.leader, elected, err)
 		}
-		if row.leader != "" && !strings.Contains(f.posts[0], suspendedRewind) || isRewindSuspended(f.config) != row.mayLose {
+		if (row.leader != "" && !strings.Contains(f.posts[0], suspendedRewind)) || isRewindSuspended(f.config) != row.mayLose {
 			t.Errorf("%s: want pg_rewind off from before the promotion, for as long as a member may have other writes. Got %v", name, f.posts)
 		}
 	}
@@ -135,7 +136,7 @@ func TestSwitchoverLosesNoLogicalSlot(t *testing.T) {
 		}
 
 		err := promote(t, f, newApp(t, nil), "db-0-g0", "db-0-g1")
-		if hasMoved := f.leader == "db-0-g1"; hasMoved != (cause == "") || !hasMoved && !strings.Contains(err.Error(), cause) {
+		if hasMoved := f.leader == "db-0-g1"; hasMoved != (cause == "") || (!hasMoved && !strings.Contains(err.Error(), cause)) {
 			t.Errorf("%+v: the leader is %s: %v", row, f.leader, err)
 		}
 	}

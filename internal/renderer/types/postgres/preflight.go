@@ -68,7 +68,8 @@ func (r Renderer) checkSteady(ctx context.Context, c renderer.Cluster, step rend
 		return err
 	}
 	if v.Paused {
-		return fmt.Errorf("%w: the cluster is paused, so Patroni would not replace a failed leader. Run patronictl -c %s resume %s in one of the instances", errManual, configDir, scope(c.App))
+		return fmt.Errorf("%w: the cluster is paused, so Patroni would not replace a failed leader. Run patronictl -c %s resume %s in one of the instances",
+			errManual, configDir, scope(c.App))
 	}
 	if s := v.Scheduled; s != nil {
 		return fmt.Errorf("%w: a switchover from %s to %s is scheduled for %s. Wait until it is done, or cancel it: run patronictl -c %s flush %s switchover in one of the instances",
@@ -91,7 +92,7 @@ func (r Renderer) checkSteady(ctx context.Context, c renderer.Cluster, step rend
 	if err := r.checkOthers(ctx, c, v, p, step); err != nil {
 		return err
 	}
-	if movesLeader := step == renderer.StepReplace || step != renderer.StepAdd && c.Self.Instance == leader.Name; movesLeader {
+	if movesLeader := step == renderer.StepReplace || c.Self.Instance == leader.Name; movesLeader {
 		if err := checkSlotsAreCopied(ctx, c, inside{c.Machine, leader.Name}, config); err != nil {
 			return err
 		}

@@ -65,7 +65,8 @@ func (Renderer) Type() renderer.Type {
 			{Name: "superuser", Required: true, Check: plain, Description: "Password of the role `" + superuser + "`."},
 			{Name: "replication", Upstream: "dcs", Check: plain, Description: "Password of the roles `" + replicationUser + "` and `" + rewindUser + "`, which the servers use to connect to each other. Required if `upstreams.dcs` is set."},
 			{Name: ownerSecret, Param: "database", Check: plain, Description: "Password of the role that owns `database`. Required if `database` is set."},
-			{Name: "restapi", Check: plain, Description: "Password of the user `" + restUser + "` for Patroni's REST API. If it is not set, whoever reaches `restapi_port` can control Patroni."},
+			{Name: "restapi", Check: plain, Description: "Password of the user `" + restUser + "` for Patroni's REST API. " +
+				"If it is not set, whoever reaches `restapi_port` can control Patroni."},
 		},
 	}
 }

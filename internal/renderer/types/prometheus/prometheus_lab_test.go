@@ -130,7 +130,7 @@ func rejectsInvalidConfigurationWithoutPromtool(t *testing.T, c *renderertest.Co
 		if config == job("new") {
 			want = "new"
 		}
-		if refused != (want == "old") || refused && !strings.Contains(err.Error(), "the log of prometheus has the cause") {
+		if refused != (want == "old") || (refused && !strings.Contains(err.Error(), "the log of prometheus has the cause")) {
 			t.Errorf("%v", err)
 		}
 		if got := status(t, c, "config")["yaml"]; !strings.Contains(got, "job_name: "+want+"\n") {

@@ -17,7 +17,8 @@ import (
 func currentEtcd(tag string) Recipe {
 	const release = "v3.7.5"
 	recipe := officialEtcd(tag, "")
-	recipe.Packages, recipe.Without, recipe.Links = nil, nil, nil
+	recipe.Packages, recipe.Without = nil, nil
+	recipe.Links = nil
 	recipe.Directories = []Directory{{Path: "/var/lib/etcd", Mode: 0o755}}
 	recipe.GoPrograms = map[string]string{
 		"etcd": "go.etcd.io/etcd/server/v3@" + release, "etcdctl": "go.etcd.io/etcd/etcdctl/v3@" + release, "etcdutl": "go.etcd.io/etcd/etcdutl/v3@" + release,
