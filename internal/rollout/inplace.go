@@ -2,11 +2,13 @@ package rollout
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/members"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/settings"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -124,6 +126,10 @@ func (r *run) startInPlace(ctx context.Context, rep *replica) error {
 	}
 
 	restarted, err := r.startCurrent(ctx, rep.next.App, rep)
+	if errors.Is(err, members.ErrBroken) { // the plan has not shown a rebuild
+		r.warn("Member needs a rebuild", "%s. Apply again to rebuild it.", err)
+		return nil
+	}
 	if err != nil {
 		return err
 	}

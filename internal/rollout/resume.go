@@ -145,6 +145,9 @@ func (r *run) startExisting(ctx context.Context, target *health.Monitored, i *in
 		if err := r.members.Join(ctx, i.Tags.Replica, target, deadline); err != nil {
 			return nil, time.Time{}, err
 		}
+		if err := r.members.CheckStarted(ctx, i.Tags.Replica, i.Name); err != nil {
+			return nil, time.Time{}, err
+		}
 	}
 
 	passed, err := r.healthGate().Pass(ctx, target, gate.Limits{MinHealthy: minHealthy, Limit: timeout, Deadline: deadline})

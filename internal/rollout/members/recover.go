@@ -59,8 +59,8 @@ func (m *Cluster) RecoveryWarnings(ctx context.Context) []inventory.Problem {
 	return []inventory.Problem{{WarningTitle: title, Err: fmt.Errorf("%s.\n\n%s", strings.Join(down, ", "), recovery)}}
 }
 
-// Recover starts all stopped members if the App type is a renderer.Recoverer or a renderer.Elector. Even members that will be deleted are started, because they
-// may have the latest data. Failures are only warnings, because the update may fix them. Later steps check the cluster before they change it.
+// Recover starts all stopped members if the App type is a renderer.Recoverer or a renderer.Elector. Even members that will be deleted are started,
+// because they may have the latest data. Failures are only warnings, because the update may fix them. Later steps check the cluster before they change it.
 func (m *Cluster) Recover(ctx context.Context) {
 	const title = "Cluster recovery incomplete"
 	recoverer, ok := m.Type.(renderer.Recoverer)

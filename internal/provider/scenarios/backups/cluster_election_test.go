@@ -162,3 +162,21 @@ func TestVolumeThatARebuildHasKeptNeverResumes(t *testing.T) {
 		d.has("db", 3, "a")
 	})
 }
+
+func TestStartedMemberThatCannotReplicateIsRebuiltByTheNextApply(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d := newDatabase(t, backuptest.NewRepository())
+		d.MustApply(d.config)
+		d.write("a")
+		d.Appends("db-0-g0", conditionFile, "diverged")
+		d.Incus.Crash("db-0-g0")
+		d.MustNot("refresh", d.Refresh())
+
+		Warns(t, d.Apply(d.config), "Member needs a rebuild", "db-0-g0 was started again, but it doesn't replicate")
+		d.repair()
+		if got := d.members("db"); got[0] != "db-0-g1" || d.volumesWith("a") != 4 {
+			t.Errorf("got the members %v, and %d volumes", got, d.volumesWith("a"))
+		}
+	})
+}
