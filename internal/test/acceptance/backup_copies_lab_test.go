@@ -59,6 +59,7 @@ func TestOfficialCopyLeavesTheOriginalAlone(t *testing.T) {
 	if len(s.backupsOf("keys")) == 0 {
 		t.Error("keys has no backup")
 	}
+	time.Sleep(time.Minute) // a cluster that has just started is never reported
 	if plan := run.planned(); strings.Contains(plan, `App "keys"`) {
 		t.Errorf("the plan has a warning for etcd with authentication:\n%s", plan)
 	}

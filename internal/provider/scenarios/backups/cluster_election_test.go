@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/controlport"
@@ -170,7 +171,7 @@ func TestStartedMemberThatCannotReplicateIsRebuiltByTheNextApply(t *testing.T) {
 		d.MustApply(d.config)
 		d.write("a")
 		d.Appends("db-0-g0", conditionFile, "diverged")
-		d.Incus.Crash("db-0-g0")
+		d.Must(d.Incus.Edit("db-0-g0", func(i *incus.Instance) { i.Status = incus.StatusStopped }))
 		d.MustNot("refresh", d.Refresh())
 
 		Warns(t, d.Apply(d.config), "Member needs a rebuild", "db-0-g0 was started again, but it doesn't replicate")

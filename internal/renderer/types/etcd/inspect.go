@@ -7,7 +7,10 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
@@ -21,6 +24,9 @@ func (r Renderer) Inspect(ctx context.Context, c renderer.Cluster) renderer.Insp
 	defer s.close()
 
 	v, err := s.view(ctx)
+	if slices.ContainsFunc(v.instances, func(i *instance) bool { return errors.Is(i.err, rpctypes.ErrUserEmpty) }) {
+		return s.inspectWithoutLogin(ctx)
+	}
 	if err == nil {
 		err = v.checkQuorum()
 	}
@@ -35,6 +41,33 @@ func (r Renderer) Inspect(ctx context.Context, c renderer.Cluster) renderer.Insp
 		members[i.Instance] = m
 	}
 	return renderer.Inspection{Members: members, Risks: v.risks(s.app)}
+}
+
+// inspectWithoutLogin checks a cluster with authentication, in which current releases tell their status only to a user. A member still shows that it has
+// a quorum, because it asks for a user only after it has caught up for a linearizable read.
+func (s *session) inspectWithoutLogin(ctx context.Context) renderer.Inspection {
+	members := map[string]renderer.Member{}
+	var causes []error
+	for _, n := range s.nodes {
+		if n.client == nil {
+			continue
+		}
+		read, stop := context.WithTimeout(ctx, queryTimeout)
+		_, err := n.client.Get(read, "health")
+		stop()
+
+		members[n.Instance] = renderer.Member{Condition: renderer.Healthy}
+		if err != nil && !errors.Is(err, rpctypes.ErrUserEmpty) {
+			err = fmt.Errorf("%s can't read: %w", n.Instance, err)
+			members[n.Instance] = renderer.Member{Condition: renderer.Failing, Cause: err}
+			causes = append(causes, err)
+		}
+	}
+
+	if len(causes) == len(members) {
+		return renderer.Inspection{Outage: errors.Join(causes...)}
+	}
+	return renderer.Inspection{Members: members}
 }
 
 // defaultQuota is the size at which etcd stops accepting writes, unless quota_backend_bytes is set.
