@@ -12,7 +12,8 @@ import (
 func newRegistry(t *testing.T) *World {
 	t.Helper()
 	w := NewWorldUnconfigured(t, incustest.WithExtensions("instance_oci"))
-	w.Configure(Values{"image_remotes": Values{"work": Values{"server": "https://registry.example.net", "protocol": "oci", "username": "ci", "password": "hush!", "send_login": true}}})
+	remote := Values{"server": "https://registry.example.net", "protocol": "oci", "username": "ci", "password": "hush!", "send_login": true}
+	w.Configure(Values{"image_remotes": Values{"work": remote}})
 	w.Incus.AddRemoteImage("https://registry.example.net", "oci", "web:1", "1")
 	return w
 }

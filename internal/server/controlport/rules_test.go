@@ -27,7 +27,8 @@ func instance(name, appName, address string, tags ...string) incus.Instance {
 	}
 	if address != "" {
 		addresses := []incus.InstanceStateAddress{{Scope: "global", Address: address}}
-		raw.Status, raw.State = incus.StatusRunning, &incus.InstanceState{Network: map[string]incus.InstanceStateNetwork{"eth0": {HostName: "v", Addresses: addresses}}}
+		raw.Status = incus.StatusRunning
+		raw.State = &incus.InstanceState{Network: map[string]incus.InstanceStateNetwork{"eth0": {HostName: "v", Addresses: addresses}}}
 	}
 	return raw
 }

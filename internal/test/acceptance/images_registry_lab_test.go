@@ -11,7 +11,8 @@ import (
 
 // privateRegistry returns the provider block with a registry that requires a login.
 func (s *stage) privateRegistry(password string) string {
-	return strings.Replace(s.provider(), "  project", fmt.Sprintf("  image_remotes = {\n    private = { server = \"https://127.0.0.1:5001\", protocol = \"oci\", username = \"ci\", password = %q, send_login = true }\n"+
+	return strings.Replace(s.provider(), "  project", fmt.Sprintf("  image_remotes = {\n"+
+		"    private = { server = \"https://127.0.0.1:5001\", protocol = \"oci\", username = \"ci\", password = %q, send_login = true }\n"+
 		"    closed  = { server = \"https://127.0.0.1:1\", protocol = \"oci\" }\n  }\n  project", password), 1)
 }
 

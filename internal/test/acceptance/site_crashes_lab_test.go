@@ -17,9 +17,9 @@ import (
 
 // crashKind says how to use the database of a crashScene. The commands run in a member.
 type crashKind struct {
-	arguments    string // of the App
-	setUp, write string // write has a %d for the row
-	read         string // prints all rows that this member has
+	arguments     string // of the App
+	setUp, insert string // insert has a %d for the row
+	read          string // prints all rows that this member has
 }
 
 const psqlOverTCP = "env PGPASSWORD=secret-1 /usr/lib/postgresql/bin/psql -XAtq -h 127.0.0.1 -U postgres -c "
@@ -33,7 +33,7 @@ var crashKinds = map[string]crashKind{
   params    = { ttl = "20s", loop_wait = "2s", retry_timeout = "8s", postgresql = { wal_level = "logical" } }
   secrets_wo         = { superuser = "secret-1", replication = "replication-1", restapi = "restapi-1" }
   secrets_wo_version = 1`,
-		setUp: psqlOverTCP + "'create table numbers (n int primary key)'", write: psqlOverTCP + "'insert into numbers values (%d)'",
+		setUp: psqlOverTCP + "'create table numbers (n int primary key)'", insert: psqlOverTCP + "'insert into numbers values (%d)'",
 		read: psqlOverTCP + "'select n from numbers'",
 	},
 	"etcd":     etcdCrashKind("v3.7.5"),
@@ -41,14 +41,15 @@ var crashKinds = map[string]crashKind{
 	"galera": {
 		arguments: `type = "galera"` + "\n" + replicatedStores["galera"].arguments,
 		setUp:     "mariadb -pnot-a-real-secret -e 'create database shop; create table shop.numbers (n int primary key)'",
-		write:     "mariadb -pnot-a-real-secret -e 'insert into shop.numbers values (%d)'", read: "mariadb -pnot-a-real-secret -Ne 'select n from shop.numbers'",
+		insert:    "mariadb -pnot-a-real-secret -e 'insert into shop.numbers values (%d)'",
+		read:      "mariadb -pnot-a-real-secret -Ne 'select n from shop.numbers'",
 	},
 }
 
 func etcdCrashKind(tag string) crashKind {
 	return crashKind{
 		arguments: `type = "etcd"` + "\n" + strings.Replace(replicatedStores["etcd"].arguments, "v3.5.16", tag, 1),
-		setUp:     "etcdctl endpoint health", write: "etcdctl put %d x", read: "etcdctl get --prefix '' --keys-only --consistency s",
+		setUp:     "etcdctl endpoint health", insert: "etcdctl put %d x", read: "etcdctl get --prefix '' --keys-only --consistency s",
 	}
 }
 
@@ -154,7 +155,7 @@ func (s *crashScene) writeRow() string {
 
 func (s *crashScene) writeThrough(member string) bool {
 	row := s.next.Add(1)
-	if _, err := s.inMember(member, fmt.Sprintf(s.crashKind.write, row)); err != nil {
+	if _, err := s.inMember(member, fmt.Sprintf(s.insert, row)); err != nil {
 		return false
 	}
 	s.lock.Lock()
@@ -256,7 +257,8 @@ func (s *crashScene) deleteKeptVolumes(read bool) (rows []string) {
 			continue
 		}
 		if reader := "reader-" + s.name; read && strings.Contains(s.arguments, "postgres") {
-			s.types(fmt.Sprintf("incus launch -q %s %s --target %s && incus storage volume attach %s %s %[2]s kept /kept", sitePostgres, reader, node, s.Pool(), volume))
+			s.types(fmt.Sprintf("incus launch -q %s %s --target %s", sitePostgres, reader, node))
+			s.types(fmt.Sprintf("incus storage volume attach %s %s %s kept /kept", s.Pool(), volume, reader))
 			rows = append(rows, strings.Fields(s.Exec(s.t, s.project, reader, "sh", "-c", readKeptVolume))...)
 			s.types("incus delete --force " + reader)
 		}
@@ -305,7 +307,7 @@ func (s *crashScene) etcdSequence(random *rand.Rand) {
 	s.lock.Lock()
 	freeze := " && kill -STOP " + strings.Join(slices.Collect(maps.Values(s.processes)), " ")
 	s.lock.Unlock()
-	if _, err := s.inMember(member, fmt.Sprintf(s.crashKind.write, row)+freeze); err != nil {
+	if _, err := s.inMember(member, fmt.Sprintf(s.insert, row)+freeze); err != nil {
 		s.t.Fatal(err)
 	}
 	s.lock.Lock()

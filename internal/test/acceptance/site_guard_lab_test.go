@@ -44,7 +44,8 @@ func (s *scene) answering(client, appName string, ports ...int) (open []string) 
 	for row := range strings.FieldsSeq(strings.ReplaceAll(s.list("list", "^"+appName+"-[0-9]", "--columns", "n4"), " (eth0)", "")) {
 		instance, address, _ := strings.Cut(row, ",")
 		for _, port := range ports {
-			connect := fmt.Sprintf(`if command -v bash >/dev/null; then timeout 2 bash -c ': </dev/tcp/%s/%d'; else nc -w 2 %[1]s %[2]d -e true; fi`, address, port)
+			const withBashOrNc = `if command -v bash >/dev/null; then timeout 2 bash -c ': </dev/tcp/%s/%d'; else nc -w 2 %[1]s %[2]d -e true; fi`
+			connect := fmt.Sprintf(withBashOrNc, address, port)
 			fmt.Fprintf(&script, "{ %s; } 2>/dev/null && echo %s:%d &\n", connect, instance, port)
 		}
 	}

@@ -331,8 +331,11 @@ func (u *upgrade) killBefore(proxy *faultproxy.Proxy, from *regexp.Regexp, n int
 	apply := u.earlier.w.Command(u.t.Context(), "apply", "-auto-approve", "-input=false", "-lock=false")
 	apply.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	u.must(apply.Start())
-	ended := make(chan error, 1)
-	go func() { ended <- apply.Wait() }()
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		_ = apply.Wait() // it is meant to be killed
+	}()
 	select {
 	case <-reached:
 		u.must(syscall.Kill(-apply.Process.Pid, syscall.SIGKILL))

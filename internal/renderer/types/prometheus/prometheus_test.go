@@ -53,7 +53,8 @@ func TestCommandLineIsWrittenToFile(t *testing.T) {
 		"defaults": {nil, "/var/lib/prometheus", "--storage.tsdb.path=/var/lib/prometheus --storage.tsdb.retention.time=15d --web.listen-address=:9090\"\n"},
 		"all": {
 			map[string]any{"retention": "1y", "port": 9091, "args": []any{"--storage.tsdb.retention.size=8GB", "--enable-feature=exemplar-storage"}}, "/tsdb",
-			"--storage.tsdb.path=/tsdb --storage.tsdb.retention.time=1y --web.listen-address=:9091 --storage.tsdb.retention.size=8GB --enable-feature=exemplar-storage\"\n",
+			"--storage.tsdb.path=/tsdb --storage.tsdb.retention.time=1y --web.listen-address=:9091 " +
+				"--storage.tsdb.retention.size=8GB --enable-feature=exemplar-storage\"\n",
 		},
 	}
 	r := Renderer{}
@@ -204,7 +205,8 @@ func TestReloadChecksConfigurationFirst(t *testing.T) {
 		if !errors.Is(err, c.want) || asked != c.asked || c.want == nil && after != config+"\n" || c.want != nil && after != "old" {
 			t.Errorf("%s: %v, the file contains %q after %d reload requests", config, err, after, asked)
 		}
-		if cause := map[bool]string{true: "parsing YAML file " + Path, false: "the log of prometheus"}[c.promtool]; c.want != nil && !strings.Contains(err.Error(), cause) {
+		cause := map[bool]string{true: "parsing YAML file " + Path, false: "the log of prometheus"}[c.promtool]
+		if c.want != nil && !strings.Contains(err.Error(), cause) {
 			t.Errorf("%s: %v", config, err)
 		}
 	}
