@@ -69,7 +69,7 @@ func TestDeletedLeaderResumesOnItsVolumeWhenKilled(t *testing.T) {
 		return d
 	}
 
-	AfterEachWrite(t, 1, setUp, func(d *database, write int) bool {
+	AfterEachWrite(t, 3, setUp, func(d *database, write int) bool {
 		killed := d.KilledAt(write, d.config)
 		d.repair()
 		d.has("db", 3, "ab")
@@ -89,7 +89,7 @@ func TestSecretsChangeInPlaceWhenKilled(t *testing.T) {
 		return d
 	}
 
-	AfterEachWrite(t, 1, setUp, func(d *database, write int) bool {
+	AfterEachWrite(t, 3, setUp, func(d *database, write int) bool {
 		killed := d.KilledAt(write, d.config)
 		d.repair()
 		for _, member := range []string{"db-0-g0", "db-1-g0", "db-2-g0"} {
@@ -114,7 +114,7 @@ func TestMembersAdmitExactlyEachOtherWhenKilled(t *testing.T) {
 		return d
 	}
 
-	AfterEachWrite(t, 1, setUp, func(d *database, write int) bool {
+	AfterEachWrite(t, 3, setUp, func(d *database, write int) bool {
 		killed := d.KilledAt(write, d.config)
 		d.repair()
 		for _, member := range d.members("db") {
