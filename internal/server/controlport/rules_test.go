@@ -64,6 +64,7 @@ func TestWhoReachesAControlPort(t *testing.T) {
 		{"a stranger, once the data controls a cluster", nil, instances{patroni2, instance("x", "x", sender)}, nil},
 		{"a stranger, while that cluster is offline", instances{patroni2}, instances{offline("pg2"), instance("x", "x", sender)}, nil},
 		{"a stranger, after that cluster is gone", instances{patroni2}, nil, []int{dataPort}},
+		{"a stranger, after that cluster is gone and with another node offline", instances{patroni2}, instances{offline("x")}, []int{dataPort}},
 		{"a member", nil, instances{patroni2, peer}, []int{peerPort, apiPort, dataPort}},
 		{"a client", nil, instances{patroni}, []int{apiPort, dataPort}},
 		{"a client of another App", nil, instances{patroni2, instance("x", "x", sender, app.KeyUses, "db=other")}, nil},
@@ -92,6 +93,12 @@ func TestWhoReachesAControlPort(t *testing.T) {
 		if got := reached(sender); err != nil || !slices.Equal(got, c.reaches) || len(reached("10.0.0.1")) != len(ports) {
 			t.Errorf("%s reaches %v, want %v: %s (%v)", c.who, got, c.reaches, rules, err)
 		}
+	}
+}
+
+func TestFilterWithoutABridgeAdmitsOnlyInstances(t *testing.T) {
+	if got := FilterOf(memberAdmitting().Config).Rules().String(); got != "ports/2380=10.0.0.2/8008=10.0.0.2" {
+		t.Errorf("got %s", got)
 	}
 }
 
