@@ -12,7 +12,7 @@ const (
 // KeyControlPorts is set on the members of a cluster, and says who may reach their control ports; see package controlport.
 const KeyControlPorts = TagPrefix + "control-ports"
 
-// KeyAdoptedBy is set on a member's volume that a later generation has taken over than the one in its name. It holds that generation.
+// KeyAdoptedBy is set on the volume of a member if a later instance has taken it over. It holds the generation of that instance.
 const KeyAdoptedBy = TagPrefix + "adopted-by"
 
 // KeyRebuilds is set on an instance that replaces a broken cluster member whose volumes must be kept. It holds the name of the broken member.

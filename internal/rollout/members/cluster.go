@@ -52,7 +52,7 @@ type Cluster struct {
 	LastKnown func() inventory.App
 
 	resuming       []string  // the replicas that start on the volumes of their deleted instances; see AdoptIfLeaderless
-	lastLeader     string    // the one of them that was the last leader, if that is known
+	lastLeader     string    // the resuming replica that was the last leader; empty if that is unknown
 	hadDownMembers bool      // members were down when Recover was called
 	bootstrapOnce  sync.Once // lets only the first joining instance start a new cluster
 	bootstrapErr   error
