@@ -2,6 +2,7 @@ package rollout
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"golang.org/x/sync/errgroup"
@@ -169,4 +170,14 @@ func (r *run) retireMembers(ctx context.Context) error {
 		return r.partwayFailure("delete unused volumes of earlier applies", "", err)
 	}
 	return nil
+}
+
+// reportBrokenMembers returns an error if the apply has started members that can't replicate. It doesn't rebuild them, because the plan has not shown that.
+func (r *run) reportBrokenMembers() error {
+	if len(r.broken) == 0 {
+		return nil
+	}
+	f := r.partwayFailure("bring all members back into the cluster", "", errors.Join(r.broken...))
+	f.Now, f.Advice = []string{"All other changes were made."}, "Apply again to rebuild them."
+	return f
 }

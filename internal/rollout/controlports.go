@@ -87,9 +87,30 @@ func (r *run) admit(ctx context.Context, started *health.Monitored, deadline tim
 	return r.updateUpstreamFilters(ctx, r.seen.Project, upstreams, r.want.App)
 }
 
-// tightenAccess ends an apply, whether it has succeeded or not. Afterwards, the App's control ports and its upstreams admit only the instances that
-// exist. A failure is only a warning, because the next plan shows what remains.
-func (r *run) tightenAccess(ctx context.Context, outcome error) {
+// closeControlPorts ends a successful rollout. Afterwards, the App's control ports admit only the instances that exist. A deployed cluster gets its first
+// filter here.
+func (r *run) closeControlPorts(ctx context.Context) error {
+	ports := r.controlPorts()
+	if r.plan.Empty() || (len(ports) == 0 && !hasPortFilter(r.seen.Project, r.appName)) {
+		return nil
+	}
+	if !portfilter.AllowsHook(r.site.Rules) {
+		r.warn("Control ports reopen at a restart", "the project forbids the hook that closes them when an instance starts. "+
+			"Set restricted.containers.lowlevel = allow in the project, and apply.")
+	}
+
+	err := uninterrupted(ctx, func(ctx context.Context) error {
+		return r.updatePortFilters(ctx, r.portFilters(r.appName), portfilter.Exactly(ports))
+	})
+	if err != nil {
+		return r.partwayFailure("close its control ports", "", err)
+	}
+	return nil
+}
+
+// revokeUnusedAccess ends an apply, whether it has succeeded or not. Afterwards, no port admits the instances that it has deleted. A failure is only a
+// warning, because the next plan shows what remains.
+func (r *run) revokeUnusedAccess(ctx context.Context, outcome error) {
 	if r.want.App.IsService() || r.plan.Empty() || errors.Is(outcome, lease.ErrLost) {
 		return
 	}
@@ -97,30 +118,26 @@ func (r *run) tightenAccess(ctx context.Context, outcome error) {
 	defer stop()
 	r.revokeAccess(ctx, r.seen, r.want.App.Named(), r.warn)
 
-	choice := portfilter.Exactly(r.controlPorts())
-	if outcome != nil { // the members may have the former ports or the new ones
-		choice = portfilter.Unchanged
-	}
-	if len(r.controlPorts()) == 0 && !hasPortFilter(r.seen.Project, r.appName) {
+	if outcome == nil || len(r.controlPorts()) == 0 {
 		return
 	}
-	if err := r.updatePortFilters(ctx, r.portFilters(r.appName), choice); err != nil {
-		r.warn("Control ports not updated", "%s. Apply again.", err)
-	}
-	if !portfilter.AllowsHook(r.site.Rules) {
-		r.warn("Control ports reopen at a restart", "the project forbids the hook that closes them when an instance starts. "+
-			"Set restricted.containers.lowlevel = allow in the project, and apply.")
+	// After a rollback, the members may have the former ports or the new ones.
+	if err := r.updatePortFilters(ctx, r.portFilters(r.appName), portfilter.Unchanged); err != nil {
+		r.warn("Cleanup incomplete", "%s. Apply again.", err)
 	}
 }
 
 // MarkUnguarded sets Unguarded on the App's instances if an apply has to change who reaches its control ports, or which instances reach its upstreams in
-// stacks. It marks nothing if it can't tell.
-func (e *Engine) MarkUnguarded(ctx context.Context, want plan.DesiredState, seen inventory.App) {
+// stacks. It marks nothing if it can't tell, and returns a warning if the ports have to stay open for now.
+func (e *Engine) MarkUnguarded(ctx context.Context, want plan.DesiredState, seen inventory.App) (warnings app.Warnings) {
 	kind, err := e.Types.Get(want.App.Type)
 	if err != nil {
-		return
+		return nil
 	}
-	changes, _ := e.portFilters(seen.Name).Outdated(ctx, seen.Project, portfilter.Exactly(controlport.PortsOf(kind, want.App, want.Endpoint)))
+	changes, err := e.portFilters(seen.Name).Outdated(ctx, seen.Project, portfilter.Exactly(controlport.PortsOf(kind, want.App, want.Endpoint)))
+	if errors.Is(err, portfilter.ErrNodeOffline) {
+		warnings.Addf("Control ports are open", "%s. Turn that node on, or remove it from the cluster, and apply.", err)
+	}
 	for _, c := range changes {
 		if _, i := seen.Find(c.Member.Name); i != nil {
 			i.Unguarded = true
@@ -129,4 +146,5 @@ func (e *Engine) MarkUnguarded(ctx context.Context, want plan.DesiredState, seen
 	if i := seen.First(); i != nil && network.HasOutdatedAccess(ctx, e.Incus, seen.Project, seen.Name) {
 		i.Unguarded = true
 	}
+	return warnings
 }

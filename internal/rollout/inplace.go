@@ -126,8 +126,8 @@ func (r *run) startInPlace(ctx context.Context, rep *replica) error {
 	}
 
 	restarted, err := r.startCurrent(ctx, rep.next.App, rep)
-	if errors.Is(err, members.ErrBroken) { // the plan has not shown a rebuild
-		r.warn("Member needs a rebuild", "%s. Apply again to rebuild it.", err)
+	if errors.Is(err, members.ErrBroken) { // the other replicas may need this apply, so it fails only at its end
+		r.broken = append(r.broken, err)
 		return nil
 	}
 	if err != nil {

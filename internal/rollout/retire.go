@@ -30,6 +30,9 @@ func (r *run) commit(ctx context.Context) error {
 			err = r.partwayFailure("remove the old instances from the endpoint", "", cause)
 		}
 	}
+	if err == nil {
+		err = r.closeControlPorts(ctx)
+	}
 	if failure := (*Failure)(nil); r.want.Prior.New && errors.As(err, &failure) && !errors.Is(err, lease.ErrLost) {
 		// A returned error would make Terraform taint and recreate the App.
 		r.warn("Cleanup incomplete", "the App was created, but the provider could not %s: %s. The next apply that changes the App retries this.",
@@ -45,7 +48,7 @@ func (r *run) commit(ctx context.Context) error {
 		r.router.WarnOfClosedTargets(ctx, r.replicas[0].next.Name)
 	}
 	r.arrangeBoot(ctx, r.seen, r.warn)
-	return nil
+	return r.reportBrokenMembers()
 }
 
 // drainRemoved drains the replicas that are being removed, in parallel. It can't be cancelled in a group, or if the run has new instances.

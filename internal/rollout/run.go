@@ -45,6 +45,7 @@ type run struct {
 	unlock     []func(deleted bool) // releases the locks of existing volumes
 	begun      bool                 // instances may have been created or deleted
 	leftovers  []*undo              // of interrupted applies
+	broken     []error              // about the members that were started, but don't replicate
 	closed     bool                 // its ports may be closed
 	closedAt   time.Time            // when they were closed; zero if they never were
 	undoPoint  string               // see app.KeyPendingReturn
@@ -118,7 +119,7 @@ func (r *run) finish(ctx context.Context, result *Result, outcome error) {
 	if len(r.replicas) > 0 {
 		result.PageResults = r.replicas[0].next.PageResults
 	}
-	r.tightenAccess(ctx, outcome)
+	r.revokeUnusedAccess(ctx, outcome)
 	after, lost := r.readBack(ctx)
 	r.deleteImages(ctx, result.App, after)
 	switch {

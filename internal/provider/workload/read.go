@@ -56,7 +56,7 @@ func (o *opened) Refresh(ctx context.Context) (saved any, diags diag.Diagnostics
 	c.ID = types.StringValue(o.Connection.Project + "/" + name)
 	o.Connection.Reader.MarkUnhealthy(ctx, now)
 	diags.Append(outcome.Warnings(o.Noun, name, o.Connection.Engine.MarkFaults(ctx, now))...)
-	o.Connection.Engine.MarkUnguarded(ctx, d.Want.DesiredState, now)
+	diags.Append(outcome.Warnings(o.Noun, name, o.Connection.Engine.MarkUnguarded(ctx, d.Want.DesiredState, now))...)
 	lost, warnings := o.Connection.Reader.LostRules(ctx, now.Project, name)
 	for _, l := range lost {
 		if _, i := now.Find(l.Instance); i != nil {

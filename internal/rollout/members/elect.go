@@ -37,9 +37,11 @@ func (m *Cluster) AdoptIfLeaderless(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if isComplete = isComplete && len(volumes) > 0; len(volumes) > 0 {
-			left[t.Replica.Key] = volumes
+		if len(volumes) == 0 {
+			isComplete = false
+			continue
 		}
+		left[t.Replica.Key] = volumes
 	}
 	if len(left) == 0 {
 		return nil
@@ -50,10 +52,11 @@ func (m *Cluster) AdoptIfLeaderless(ctx context.Context) error {
 		return err
 	}
 	lacksLeader, lastLeader := elector.LacksLeader(ctx, c)
-	for key := range left {
+	for _, t := range m.Plan.Tasks {
 		const isSingleReplica = false
-		if lastLeader == app.InstanceName(m.Want.App.Name, isSingleReplica, key, app.VolumeGeneration(lastLeader)) {
-			m.lastLeader = key
+		deleted := app.InstanceName(m.Want.App.Name, isSingleReplica, t.Replica.Key, t.Generation-1)
+		if left[t.Replica.Key] != nil && deleted == lastLeader {
+			m.lastLeader = t.Replica.Key
 		}
 	}
 	if !lacksLeader || (!isComplete && m.lastLeader == "") {

@@ -77,6 +77,10 @@ type Change struct {
 	withHook bool
 }
 
+// ErrNodeOffline means that a deployed cluster can't get its first filter yet. Incus doesn't show whether an instance on an offline node is a member or a
+// client, so the filter would shut such an instance out after its return.
+var ErrNodeOffline = errors.New("its control ports can't be closed while a node is offline, because the addresses of the instances there are unknown")
+
 // Outdated returns the changes that the App's members need. all is the list of the project's instances.
 func (u Updater) Outdated(ctx context.Context, all inventory.Project, ports Choice) (changes []Change, err error) {
 	isFiltered := func(raw incus.Instance) bool {
@@ -92,11 +96,10 @@ func (u Updater) Outdated(ctx context.Context, all inventory.Project, ports Choi
 		return nil, err
 	}
 
-	// Incus doesn't show whether an instance on an offline node is a member or a client. So a deployed cluster gets its first filter only when all are back.
 	isDeployed := slices.ContainsFunc(all.OfApp(u.App), func(raw incus.Instance) bool { return raw.Config[app.KeyPhase] == string(app.Active) })
 	hasFilter := slices.ContainsFunc(all.OfApp(u.App), func(raw incus.Instance) bool { return raw.Config[app.KeyControlPorts] != "" })
 	if isDeployed && !hasFilter && slices.ContainsFunc(all.Instances, func(raw incus.Instance) bool { return raw.Unreachable() }) {
-		return nil, nil
+		return nil, ErrNodeOffline
 	}
 
 	own, err := u.Incus.GetProject(ctx, u.Incus.Project())
@@ -157,7 +160,10 @@ func (u Updater) Update(ctx context.Context, ports Choice) error {
 		}
 	}
 	changes, err := u.Outdated(ctx, all, ports)
-	if err != nil || len(changes) == 0 {
+	if errors.Is(err, ErrNodeOffline) { // the apply may be needed to repair the cluster, and each refresh warns
+		return nil
+	}
+	if err != nil {
 		return err
 	}
 

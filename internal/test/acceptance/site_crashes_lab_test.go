@@ -188,7 +188,9 @@ func (s *crashScene) incus(command string, members ...string) {
 func (s *crashScene) repair() {
 	s.t.Helper()
 	s.within(10*time.Minute, "the applies have repaired "+s.name, func() bool {
-		s.types("terraform apply")
+		if out, err := s.tries("terraform apply"); err != nil {
+			says(s.t, out, "was started again, but it doesn't replicate", "Apply again to rebuild")
+		}
 		s.look()
 		status, _ := s.tries("homelabops status " + s.name)
 		if strings.Contains(status, "pg_rewind is still off") {

@@ -127,6 +127,10 @@ func Replay(t *testing.T, file string) (*World, map[string]*TestResource) {
 		switch {
 		case slices.Contains(containers, i.Config[app.KeyImage]):
 			image = i.Config[app.KeyImage]
+		case i.Config[app.KeyType] == "prometheus": // an upgrade replaces its instance, which needs the image
+			image = w.Incus.AddImage("prometheus/bookworm", i.Config[app.KeyVersion])
+			replacements = append(replacements, i.Config[app.KeyImage], image)
+			w.answersCurl()
 		case image == "" || !strings.HasPrefix(i.Name, "n"):
 			image = images["1.0.0"]
 		default:
@@ -171,6 +175,17 @@ func Replay(t *testing.T, file string) (*World, map[string]*TestResource) {
 	}
 	w.Incus.ResetRequests()
 	return w, resources
+}
+
+// answersCurl lets each HTTP check succeed that runs inside an instance.
+func (w *World) answersCurl() {
+	others := w.Incus.OnExec
+	w.Incus.OnExec = func(ctx context.Context, c incustest.Command) (incus.ExecResult, error) {
+		if c.Command[0] == "curl" {
+			return incus.ExecResult{Stdout: []byte("200")}, nil
+		}
+		return others(ctx, c)
+	}
 }
 
 // serverOptionsFor returns the options for a server with the networks, API extensions and nodes that a recording needs.

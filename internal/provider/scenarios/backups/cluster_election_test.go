@@ -7,8 +7,10 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -17,14 +19,17 @@ import (
 	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
-// waitingFile marks a member that waits for a leader, and passwordFile has the password that a member uses.
+// waitingFile marks a member that waits for a leader, and has the name of the last leader if that is known.
+// passwordFile has the password that a member uses.
 const waitingFile, passwordFile = "/waiting", "/password"
 
 func (replicated) LacksLeader(ctx context.Context, c renderer.Cluster) (lacks bool, last string) {
-	return slices.ContainsFunc(c.Running(), func(p renderer.Peer) bool {
-		text, _, _ := c.Machine.ReadFile(ctx, p.Instance, waitingFile)
-		return text != ""
-	}), ""
+	for _, p := range c.Running() {
+		if text, _, _ := c.Machine.ReadFile(ctx, p.Instance, waitingFile); text != "" {
+			return true, text
+		}
+	}
+	return false, ""
 }
 
 func (r replicated) Elect(ctx context.Context, c renderer.Cluster, _ renderer.Election) (renderer.Elected, error) {
@@ -64,7 +69,7 @@ func TestDeletedLeaderResumesOnItsVolumeWhenKilled(t *testing.T) {
 		d.write("a")
 		d.Appends("db-0-g0", Rows, "b")
 		d.Incus.Remove("db-0-g0")
-		d.Appends("db-1-g0", waitingFile, "yes")
+		d.Appends("db-1-g0", waitingFile, "unknown")
 		d.MustNot("refresh", d.Refresh())
 		return d
 	}
@@ -106,9 +111,7 @@ func TestSecretsChangeInPlaceWhenKilled(t *testing.T) {
 func TestMembersAdmitExactlyEachOtherWhenKilled(t *testing.T) {
 	t.Parallel()
 	setUp := func(t *testing.T) *database {
-		d := newDatabase(t, backuptest.NewRepository())
-		d.config = With(d.config, "environment", Values{"CONTROLLED": "yes"})
-		d.MustApply(d.config)
+		d := controlledDatabase(t)
 		d.Incus.Remove("db-0-g0")
 		d.MustNot("refresh", d.Refresh())
 		return d
@@ -142,26 +145,55 @@ func TestRemovedMemberKeepsItsVolumeUnlessItReplicates(t *testing.T) {
 	}
 }
 
-func TestVolumeThatARebuildHasKeptNeverResumes(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		d := newDatabase(t, backuptest.NewRepository())
-		d.MustApply(d.config)
-		d.write("a")
-		d.Appends("db-0-g0", Rows, " and an abandoned history")
-		d.Incus.Remove("db-0-g0")
-		d.repair()
+// loses deletes a member together with its volume.
+func (d *database) loses(member string) {
+	raw, _ := d.Incus.Instance(member)
+	d.Incus.Remove(member)
+	d.Must(d.Incus.Client(d.T).UseTarget(raw.Location).DeleteStoragePoolVolume(d.T.Context(), incustest.DefaultPool, raw.Devices["data"]["source"]))
+}
 
-		d.Incus.Remove("db-0-g1")
-		for _, v := range d.Incus.Volumes() {
-			if v.Name == "db-0-data-g1" {
-				d.Must(d.Incus.Client(t).UseTarget(v.Location).DeleteStoragePoolVolume(t.Context(), incustest.DefaultPool, v.Name))
-			}
-		}
-		d.Appends("db-1-g0", waitingFile, "yes")
-		d.repair()
-		d.has("db", 3, "a")
-	})
+func TestWhichVolumeResumesInAClusterWithoutALeader(t *testing.T) {
+	t.Parallel()
+	// In each row, the leader db-0-g0 has the rows "ab", the others have "a", and the leader's instance is deleted.
+	for name, row := range map[string]struct {
+		then func(d *database)
+		want string
+	}{
+		"the last leader's, although a standby is lost": {func(d *database) {
+			d.loses("db-2-g0")
+			d.Appends("db-1-g0", waitingFile, "db-0-g0")
+		}, "ab"},
+		"none, if a lost member may have led last": {func(d *database) {
+			d.loses("db-2-g0")
+			d.Appends("db-1-g0", waitingFile, "unknown")
+		}, "a"},
+		"none that a rebuild has kept": {func(d *database) {
+			d.repair()
+			d.loses("db-0-g1")
+			d.Appends("db-1-g0", waitingFile, "db-0-g1")
+		}, "a"},
+		"one that has resumed before": {func(d *database) {
+			d.Appends("db-1-g0", waitingFile, "unknown")
+			d.repair()
+			d.Appends("db-0-g1", Rows, "c")
+			d.Incus.Remove("db-0-g1")
+			d.Appends("db-1-g0", waitingFile, "unknown")
+		}, "abc"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				d := newDatabase(t, backuptest.NewRepository())
+				d.MustApply(d.config)
+				d.write("a")
+				d.Appends("db-0-g0", Rows, "b")
+				d.Incus.Remove("db-0-g0")
+
+				row.then(d)
+				d.repair()
+				d.has("db", 3, row.want)
+			})
+		})
+	}
 }
 
 func TestStartedMemberThatCannotReplicateIsRebuiltByTheNextApply(t *testing.T) {
@@ -169,15 +201,97 @@ func TestStartedMemberThatCannotReplicateIsRebuiltByTheNextApply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDatabase(t, backuptest.NewRepository())
 		d.MustApply(d.config)
-		d.write("a")
 		d.Appends("db-0-g0", conditionFile, "diverged")
 		d.Must(d.Incus.Edit("db-0-g0", func(i *incus.Instance) { i.Status = incus.StatusStopped }))
+		d.Incus.Remove("db-2-g0")
 		d.MustNot("refresh", d.Refresh())
 
-		Warns(t, d.Apply(d.config), "Member needs a rebuild", "db-0-g0 was started again, but it doesn't replicate")
+		Says(t, d.Apply(d.config), "Apply failed", "db-0-g0 was started again, but it doesn't replicate", "Apply again to rebuild")
+		if got := d.members("db"); !slices.Equal(got, []string{"db-0-g0", "db-1-g0", "db-2-g1"}) {
+			t.Errorf("the failed apply has left %v, want the missing replica created", got)
+		}
 		d.repair()
-		if got := d.members("db"); got[0] != "db-0-g1" || d.volumesWith("a") != 4 {
-			t.Errorf("got the members %v, and %d volumes", got, d.volumesWith("a"))
+		if got := d.members("db"); got[0] != "db-0-g1" {
+			t.Errorf("got the members %v", got)
+		}
+	})
+}
+
+// controlledDatabase returns a deployed database with a control port.
+func controlledDatabase(t *testing.T) *database {
+	d := newDatabase(t, backuptest.NewRepository())
+	d.config = With(d.config, "environment", Values{"CONTROLLED": "yes"})
+	d.MustApply(d.config)
+	return d
+}
+
+// losesItsFilters leaves the members as an earlier release has created them.
+func (d *database) losesItsFilters() {
+	for _, member := range d.members("db") {
+		d.Must(d.Incus.Edit(member, func(i *incus.Instance) {
+			delete(i.Config, app.KeyControlPorts)
+			delete(i.Config, renderer.RawLXCKey)
+		}))
+	}
+}
+
+// rejectsFilters makes the filter fail in one member.
+func (d *database) rejectsFilters(member string) {
+	others := d.Incus.OnExec
+	d.Incus.OnExec = func(ctx context.Context, c incustest.Command) (incus.ExecResult, error) {
+		if c.Instance == member && c.Command[0] == "/"+launcher.PortFilter {
+			return incus.ExecResult{ExitCode: 126, Stderr: []byte("out of memory")}, nil
+		}
+		return others(ctx, c)
+	}
+}
+
+func TestApplyFailsIfAControlPortStaysOpen(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d := controlledDatabase(t)
+		d.losesItsFilters()
+		d.rejectsFilters("db-1-g0")
+		d.MustNot("refresh", d.Refresh())
+		Says(t, d.Apply(d.config), "Apply failed", "could not close its control ports", "db-1-g0", "out of memory")
+	})
+}
+
+func TestSickMemberDoesNotKeepItsSuccessorOut(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d := controlledDatabase(t)
+		d.rejectsFilters("db-1-g0")
+		d.Appends("db-1-g0", conditionFile, "diverged")
+		d.Pass(5 * time.Minute)
+		d.repair()
+		if got := d.members("db"); got[1] != "db-1-g1" {
+			t.Errorf("got the members %v", got)
+		}
+	})
+}
+
+func TestFirstFilterWaitsForAnOfflineNode(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d := controlledDatabase(t)
+		isFiltered := func() bool {
+			raw, _ := d.Incus.Instance("db-0-g0")
+			return raw.Config[app.KeyControlPorts] != ""
+		}
+		d.losesItsFilters()
+		d.Incus.OfflineMember("m3")
+		Warns(t, d.Refresh(), "Control ports are open", "while a node is offline")
+		d.config = With(d.config, "description", "changed")
+		d.MustApply(d.config)
+		if isFiltered() {
+			t.Error("the filter would shut out the member on the offline node")
+		}
+
+		d.Incus.OnlineMember("m3")
+		d.repair()
+		if !isFiltered() {
+			t.Error("the ports are still open")
 		}
 	})
 }

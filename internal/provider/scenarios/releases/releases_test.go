@@ -55,7 +55,7 @@ func TestEarlierReleasesOpen(t *testing.T) {
 				t.Errorf("refresh and plan have sent %d writes", n)
 			}
 			for name, r := range resources {
-				if strategy := updatesOfAnUpgrade[name]; strategy == "" || strategy == "in-place" { // a replacement needs the real image
+				if name != "galera" { // its new member copies the data from a real MariaDB; see TestOfficialUpgradeWithReplicatedDatabases
 					r.MustKeepItsData(name, r.Arguments())
 				}
 			}

@@ -69,33 +69,26 @@ func (s segment) end() logPosition {
 
 func (f dataFolder) logFolder() string { return path.Join(f.path, "member/wal") }
 
-// readLog returns the last segment of the log. If that has no entry, the position comes from an earlier one.
+// isEmpty reports whether a segment says nothing about the log, as after an interrupted commitLog.
+func (s segment) isEmpty() bool { return s.state.numbers == [4]uint64{} && s.end() == logPosition{} }
+
+// readLog returns the last segment of the log that isn't empty. If that has no entry, the position comes from an earlier one.
 func (f dataFolder) readLog(ctx context.Context) (last segment, err error) {
-	_, names, err := f.machine.ReadFile(ctx, f.peer.Instance, f.logFolder())
+	_, files, err := f.machine.ReadFile(ctx, f.peer.Instance, f.logFolder())
 	if err != nil {
 		return last, fmt.Errorf("could not read %s in %s: %w", f.logFolder(), f.peer.Instance, err)
 	}
-	read := func(name string) (content string) {
-		if slices.Contains(names, name) && err == nil {
-			content, _, err = f.machine.ReadFile(ctx, f.peer.Instance, path.Join(f.logFolder(), name))
-		}
-		return content
-	}
-	for _, file := range slices.Backward(slices.Sorted(slices.Values(names))) {
+
+	for _, file := range slices.Backward(slices.Sorted(slices.Values(files))) {
 		name := strings.TrimSuffix(file, spareSuffix)
 		if !strings.HasSuffix(name, ".wal") {
 			continue
 		}
-		s := parseSegment(name, read(name))
-		if spare := read(name + spareSuffix); parseSegment(name, spare).size > s.size { // commitLog was interrupted
-			s = parseSegment(name, spare)
-			s.intact, s.isSpare = spare, true
-		}
+		s, err := f.readSegment(ctx, name)
 		if err != nil {
-			return last, fmt.Errorf("could not read %s in %s: %w", path.Join(f.logFolder(), name), f.peer.Instance, err)
+			return last, err
 		}
-
-		if last.state.numbers[1] == 0 && last.entry.index == 0 && last.snapshot.index == 0 { // there is no later segment, or it is empty
+		if last.isEmpty() {
 			last = s
 		}
 		last.entry = s.entry
@@ -104,10 +97,26 @@ func (f dataFolder) readLog(ctx context.Context) (last segment, err error) {
 		}
 	}
 	if last.metadata == nil {
-		err = errors.New("it is missing or damaged")
-		return last, fmt.Errorf("could not read the log in %s of %s: %w", f.logFolder(), f.peer.Instance, err)
+		return last, fmt.Errorf("the log in %s of %s is missing or damaged", f.logFolder(), f.peer.Instance)
 	}
 	return last, nil
+}
+
+// readSegment reads a segment, or its spare copy if an interrupted commitLog has left more records there.
+func (f dataFolder) readSegment(ctx context.Context, name string) (segment, error) {
+	at := path.Join(f.logFolder(), name)
+	content, _, err := f.machine.ReadFile(ctx, f.peer.Instance, at)
+	spare, _, spareErr := f.machine.ReadFile(ctx, f.peer.Instance, at+spareSuffix) // empty if there is none
+	if err := errors.Join(err, spareErr); err != nil {
+		return segment{}, fmt.Errorf("could not read %s in %s: %w", at, f.peer.Instance, err)
+	}
+
+	s, fromSpare := parseSegment(name, content), parseSegment(name, spare)
+	if fromSpare.size <= s.size {
+		return s, nil
+	}
+	fromSpare.intact, fromSpare.isSpare = spare, true
+	return fromSpare, nil
 }
 
 // parseSegment reads records until the unused rest of the file, which is filled with zeros, or until a record is incomplete.

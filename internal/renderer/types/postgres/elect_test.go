@@ -120,9 +120,9 @@ func TestWhatNoLongerProtectsTheDataIsARisk(t *testing.T) {
 func TestSwitchoverLosesNoLogicalSlot(t *testing.T) {
 	t.Parallel()
 	for cause, row := range map[string]struct{ isListed, isCopied bool }{
-		"slots.orders.database='my shop'":              {},
-		"doesn't have the logical replication slot or": {isListed: true},
-		"": {isListed: true, isCopied: true},
+		"slots.orders.database='my shop'":  {},
+		"has not been copied to a standby": {isListed: true},
+		"":                                 {isListed: true, isCopied: true},
 	} {
 		f := newCluster(t, 4, "db-0-g0", "db-0-g1")
 		f.sql = func(instance, statements string) string {

@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -31,18 +30,6 @@ func logicalSlots(ctx context.Context, a renderer.App, server inside) (all []log
 	return all, err
 }
 
-// unlistedSlots returns the logical slots of the primary that Patroni doesn't copy to the standbys. config is the cluster-wide configuration.
-func unlistedSlots(ctx context.Context, a renderer.App, primary inside, config object) (unlisted []logicalSlot, err error) {
-	all, err := logicalSlots(ctx, a, primary)
-	listed, _ := config["slots"].(object)
-	for _, slot := range all {
-		if listed[slot.name] == nil {
-			unlisted = append(unlisted, slot)
-		}
-	}
-	return unlisted, err
-}
-
 // risk says why an unlisted slot is in danger, and how to list it.
 func (s logicalSlot) risk(primary string) string {
 	quote := func(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
@@ -51,53 +38,41 @@ func (s logicalSlot) risk(primary string) string {
 		"-s slots.%[1]s.plugin=%[4]s -s slots.%[1]s.database=%[5]s`", s.name, primary, configDir, quote(s.plugin), quote(s.database))
 }
 
-// checkSlotsAreListed returns an error if a switchover would lose a logical slot, because Patroni doesn't copy it.
-func checkSlotsAreListed(ctx context.Context, a renderer.App, primary inside, config object) error {
-	unlisted, err := unlistedSlots(ctx, a, primary, config)
-	if err != nil || len(unlisted) == 0 {
-		return err
-	}
-	return fmt.Errorf("%w: %s", errManual, unlisted[0].risk(primary.instance))
+// slotError means that a switchover or a failover would lose a logical slot.
+type slotError struct {
+	slot       logicalSlot
+	primary    string
+	isUnlisted bool // Patroni's configuration lacks the slot, so waiting doesn't help
 }
 
-// checkSlotsAreCopied returns an error unless the primary's logical slots are listed, and one of the standbys has them all.
-func checkSlotsAreCopied(ctx context.Context, c renderer.Cluster, primary inside, config object) error {
-	if err := checkSlotsAreListed(ctx, c.App, primary, config); err != nil {
-		return err
+func (e slotError) Error() string {
+	if e.isUnlisted {
+		return e.slot.risk(e.primary)
 	}
-	if listed, _ := config["slots"].(object); len(listed) == 0 {
-		return nil
-	}
-
-	wanted, err := logicalSlots(ctx, c.App, primary)
-	if err != nil {
-		return err
-	}
-	for _, standby := range targets(c.Peers, primary.instance) {
-		if err = checkHasSlots(ctx, c.App, inside{c.Machine, standby.Instance}, wanted); err == nil {
-			break
-		}
-	}
-	return err
+	return fmt.Sprintf("the logical replication slot %s of %s has not been copied to a standby that could take over. If that lasts, check that the slot "+
+		"doesn't have failover = true, which keeps Patroni 4.1 and later from copying it", e.slot.name, e.primary)
 }
 
-var errNotCopied = errors.New("doesn't have the logical replication slot")
+func (e slotError) Is(target error) bool { return e.isUnlisted && target == errManual }
 
-const notCopiedAdvice = "If that lasts, check that the slot doesn't have failover = true, which keeps Patroni 4.1 and later from copying it"
-
-// checkHasSlots returns an error unless Patroni has copied all logical slots of the primary to a standby.
-func checkHasSlots(ctx context.Context, a renderer.App, standby inside, wanted []logicalSlot) error {
-	if len(wanted) == 0 {
-		return nil
-	}
-	have, err := logicalSlots(ctx, a, standby)
-	if err != nil {
+// checkSlots returns a slotError unless Patroni keeps all logical slots of the primary, and each is on one of the standbys. config is the cluster-wide
+// configuration.
+func checkSlots(ctx context.Context, a renderer.App, primary inside, standbys []renderer.Target, config object) error {
+	wanted, err := logicalSlots(ctx, a, primary)
+	if err != nil || len(wanted) == 0 {
 		return err
 	}
-	for _, slot := range wanted {
-		if !slices.Contains(have, slot) {
-			return fmt.Errorf("%s %w %s yet. %s", standby.instance, errNotCopied, slot.name, notCopiedAdvice)
-		}
+	listed, _ := config["slots"].(object)
+	if at := slices.IndexFunc(wanted, func(slot logicalSlot) bool { return listed[slot.name] == nil }); at >= 0 {
+		return slotError{wanted[at], primary.instance, true}
+	}
+
+	for _, standby := range standbys {
+		have, _ := logicalSlots(ctx, a, inside{primary.machine, standby.Instance}) // a standby that doesn't answer has none
+		wanted = slices.DeleteFunc(wanted, func(slot logicalSlot) bool { return slices.Contains(have, slot) })
+	}
+	if len(wanted) > 0 {
+		return slotError{wanted[0], primary.instance, false}
 	}
 	return nil
 }

@@ -93,7 +93,7 @@ func (r Renderer) checkSteady(ctx context.Context, c renderer.Cluster, step rend
 		return err
 	}
 	if movesLeader := step == renderer.StepReplace || c.Self.Instance == leader.Name; movesLeader {
-		if err := checkSlotsAreCopied(ctx, c, inside{c.Machine, leader.Name}, config); err != nil {
+		if err := checkSlots(ctx, c.App, inside{c.Machine, leader.Name}, targets(c.Peers, leader.Name), config); err != nil {
 			return err
 		}
 	}

@@ -257,15 +257,6 @@ func (s switchover) candidate(ctx context.Context, v view) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	primary := inside{s.Machine, s.Blue.Instance}
-	if err := checkSlotsAreListed(ctx, s.App, primary, config); err != nil {
-		return "", err
-	}
-	slots, err := logicalSlots(ctx, s.App, primary)
-	if err != nil {
-		return "", err
-	}
-
 	why := []error{errors.New("no standby can become the leader")}
 	for _, t := range append([]renderer.Target{s.Green}, targets(s.Peers, s.Green.Instance)...) {
 		if t.Instance == s.Blue.Instance {
@@ -277,7 +268,7 @@ func (s switchover) candidate(ctx context.Context, v view) (string, error) {
 		}
 		err := s.checkMember(ctx, v, s.patroni.forTarget(t), 0)
 		if err == nil {
-			err = checkHasSlots(ctx, s.App, inside{s.Machine, t.Instance}, slots)
+			err = checkSlots(ctx, s.App, inside{s.Machine, s.Blue.Instance}, []renderer.Target{t}, config)
 		}
 		if err == nil {
 			return t.Instance, nil

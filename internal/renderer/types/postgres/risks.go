@@ -60,14 +60,8 @@ func serverRisks(ctx context.Context, c renderer.Cluster, primary inside, config
 	}
 
 	if a.Replicas > 1 {
-		unlisted, _ := unlistedSlots(ctx, a, primary, config)
-		for _, slot := range unlisted {
-			risks["logical slot "+slot.name] = slot.risk(primary.instance)
-		}
-		if listed, _ := config["slots"].(object); len(unlisted) == 0 && len(listed) > 0 {
-			if err := checkSlotsAreCopied(ctx, c, primary, config); errors.Is(err, errNotCopied) {
-				risks["logical slots"] = "no standby of " + a.Name + " has all logical replication slots, so a failover would lose one. " + notCopiedAdvice
-			}
+		if lost, isLost := errors.AsType[slotError](checkSlots(ctx, a, primary, targets(c.Peers, primary.instance), config)); isLost {
+			risks["logical slot "+lost.slot.name] = lost.Error()
 		}
 	}
 	return risks
