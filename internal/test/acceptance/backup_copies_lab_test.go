@@ -74,6 +74,18 @@ func TestOfficialCopyLeavesTheOriginalAlone(t *testing.T) {
 	await(t, "the original has 150 rows", func() bool { return sql("db-0-g0", "select count(*) from numbers") == "150" })
 	says(t, sql("copy-0-g0", "select count(*) from numbers"), "100")
 
+	t.Log("the advice gives the copy a subscription of its own")
+	sql("copy-0-g0", "alter subscription numbers disable; alter subscription numbers set (slot_name = none); drop subscription numbers; truncate numbers")
+	for _, member := range []string{"copy-0-g0", "copy-1-g0", "copy-2-g0"} {
+		sql(member, "alter system reset max_logical_replication_workers")
+	}
+	o := &operator{scene: s.scene}
+	run.installCommand()
+	o.types("homelabops restart copy")
+	primary := partOf(t, o.types("homelabops status copy | grep -w primary"), `(copy-\d-g\d+)`)
+	sql(primary, "create subscription own connection 'host=source-0-g0 user=postgres password=secret-1' publication everything")
+	await(t, "the copy has 150 rows", func() bool { return sql(primary, "select count(*) from numbers") == "150" })
+
 	t.Log("a restore that can't start says why")
 	broken := patroniApp("broken", `shared_preload_libraries = "missing"`, backedUp(latest, `from = "db"`))
 	refusal := run.fails(config + broken)

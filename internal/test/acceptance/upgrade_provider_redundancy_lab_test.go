@@ -36,6 +36,15 @@ resource "homelabops_app" "pg" {
   %[1]s
 }
 
+resource "homelabops_app" "metrics" {
+  name     = "metrics"
+  type     = "prometheus"
+  image    = "prom/prometheus:v3.5.0"
+  replicas = 1
+  params   = { config = "global: { scrape_interval: 15s }" }
+  volumes  = { data = { path = "/prometheus" } }
+}
+
 resource "homelabops_app" "edge" {
   name      = "edge"
   type      = "haproxy"
@@ -64,12 +73,18 @@ func TestOfficialUpgradeWithReplicatedDatabases(t *testing.T) {
 	s.put("db", "before")
 	o := newOperator(s.scene, now)
 
-	t.Log("only Galera's instances are replaced, and the plan and status name what the instances lack")
+	t.Log("only the instances of Galera and Prometheus are replaced, and the plan and status name what the instances lack")
+	const filesAndFlags = "incus exec metrics -- sh -c 'ls /prometheus; cat /proc/[0-9]*/cmdline'"
+	says(t, o.types("incus exec metrics -- touch /prometheus/kept; "+filesAndFlags), "web.enable-lifecycle")
 	instances := s.list("list", "^(pg|dcs|edge)-", "--columns", "n")
 	says(t, o.types("terraform apply"), "WAL has no limit", "db-0-g1", "Floating address ignores backends")
 	says(t, o.types("homelabops status"), "sync standby", "synced", "follower", "max_slot_wal_keep_size")
 	if after := s.list("list", "^(pg|dcs|edge)-", "--columns", "n"); after != instances {
 		t.Errorf("the instances were %s, and are %s", instances, after)
+	}
+
+	if out := o.types(filesAndFlags); strings.Contains(out, "web.enable-lifecycle") || !strings.Contains(out, "kept") {
+		t.Errorf("want Prometheus with its data and without the lifecycle API, got %s", out)
 	}
 
 	t.Log("the arguments tell that a replica is missing")

@@ -39,6 +39,8 @@ type fake struct {
 	alarms    []string     // reported by every server
 	unread    bool         // reads fail for lack of a quorum
 	denied    bool         // reads and changes require authentication
+	anonymous bool         // authentication is on, and the provider has no user
+	size      int64        // of each member's database
 	older     []*pb.Member // outdated member list that all members except the leader return; nil if they return the current list
 	ended     []string     // reasons why etcd exited at startup
 	changes   []string     // in order

@@ -174,7 +174,8 @@ func (s maintenanceServer) Status(ctx context.Context, _ *pb.StatusRequest) (*pb
 	f := s.h.fake
 	f.mu.Lock()
 	m, formed := f.member(s.h.id), s.h.cluster == f.cluster
-	r := &pb.StatusResponse{Header: s.h.header(), Leader: f.leader, Errors: f.alarms, Version: "3.5.16"}
+	r := &pb.StatusResponse{Header: s.h.header(), Leader: f.leader, Errors: f.alarms, Version: "3.5.16", DbSize: f.size}
+	anonymous := f.anonymous
 	if m != nil {
 		r.IsLearner = m.IsLearner
 	}
@@ -185,6 +186,9 @@ func (s maintenanceServer) Status(ctx context.Context, _ *pb.StatusRequest) (*pb
 	if !formed {
 		<-ctx.Done() // etcd doesn't respond before it is in a cluster
 		return nil, ctx.Err()
+	}
+	if anonymous {
+		return nil, rpctypes.ErrGRPCUserEmpty
 	}
 	return r, nil
 }
@@ -222,6 +226,8 @@ func (s kvServer) Range(context.Context, *pb.RangeRequest) (*pb.RangeResponse, e
 		return nil, rpctypes.ErrGRPCPermissionDenied
 	case f.leader == 0 || f.unread:
 		return nil, rpctypes.ErrGRPCTimeout
+	case f.anonymous:
+		return nil, rpctypes.ErrGRPCUserEmpty
 	}
 	return &pb.RangeResponse{Header: s.h.header()}, nil
 }

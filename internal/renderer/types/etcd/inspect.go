@@ -73,23 +73,14 @@ func (s *session) inspectWithoutLogin(ctx context.Context) renderer.Inspection {
 // defaultQuota is the size at which etcd stops accepting writes, unless quota_backend_bytes is set.
 const defaultQuota = 2 << 30
 
-// risks returns what endangers the data of a cluster that has a quorum.
+// risks returns what endangers the data of a cluster that has a quorum and no alarm.
 func (v view) risks(a renderer.App) map[string]string {
 	risks := map[string]string{}
 	quota := int64(cmp.Or(a.Params.Int("quota_backend_bytes"), defaultQuota))
 	for _, i := range v.instances {
-		if i.answer == nil {
-			continue
-		}
-		switch alarms := strings.Join(i.answer.alarms, ", "); {
-		case strings.Contains(alarms, "CORRUPT"):
-			risks["corruption"] = fmt.Sprintf("the members of %s have different data, so etcd refuses writes. Run `etcdctl alarm list` in one of them, "+
-				"delete the instance of the member that it names, run `etcdctl alarm disarm`, and apply", a.Name)
-		case strings.Contains(alarms, "NOSPACE"):
-			risks["space"] = fmt.Sprintf("%s has reached its quota, and refuses writes. %s, and run `etcdctl alarm disarm`", a.Name, spaceAdvice)
-		case i.answer.dbSize > quota/10*8:
-			risks["size of "+i.Instance] = fmt.Sprintf("the database of %s has more than 80%% of the size at which etcd refuses writes. %s",
-				i.Instance, spaceAdvice)
+		if i.answer != nil && i.answer.dbSize > quota/10*8 {
+			risks["size of "+i.Instance] = fmt.Sprintf("the database of %s has more than 80%% of the size at which etcd refuses writes. "+
+				"Raise params.quota_backend_bytes, or %s", i.Instance, spaceAdvice)
 		}
 	}
 
@@ -103,7 +94,8 @@ func (v view) risks(a renderer.App) map[string]string {
 	return risks
 }
 
-const spaceAdvice = "Run `etcdctl compact` and `etcdctl defrag --cluster` in one of its instances, or raise params.quota_backend_bytes"
+const spaceAdvice = "free space in one of the instances: delete keys, find the revision with `etcdctl endpoint status -w json`, " +
+	"and run `etcdctl compact --physical REVISION` and `etcdctl defrag --cluster`"
 
 // inspect determines the condition and the role of one instance.
 func (v view) inspect(i *instance) renderer.Member {

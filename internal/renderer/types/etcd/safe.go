@@ -86,7 +86,7 @@ func alarmed(alarms []string) error {
 		switch {
 		case strings.Contains(text, "NOSPACE"):
 			return fmt.Errorf("etcd has raised the alarm NOSPACE and rejects writes, because the database has reached quota_backend_bytes (etcd reports %q). "+
-				"Free space with etcdctl compact and defrag, then run etcdctl alarm disarm", strings.TrimSpace(text))
+				"First %s. Then run `etcdctl alarm disarm`", strings.TrimSpace(text), spaceAdvice)
 		case strings.Contains(text, "CORRUPT"):
 			return fmt.Errorf("etcd has raised the alarm CORRUPT, because the data of one member differs from the others (etcd reports %q). "+
 				"Remove that member, then run etcdctl alarm disarm", strings.TrimSpace(text))
