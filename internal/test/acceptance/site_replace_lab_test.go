@@ -16,7 +16,7 @@ func TestOfficialReplacedClustersKeepTheirRowsAndClosedPorts(t *testing.T) {
 		then  func(*crashScene)
 	}{
 		"patroni": {[]int{8008}, func(s *crashScene) {
-			(&operator{scene: cluster}).types("terraform apply -replace=homelabops_app.db") // its etcd
+			s.types("terraform -chdir=" + cluster.w.Dir + " apply -replace=homelabops_app.db") // its etcd
 			s.expectAnswers(0, "stranger-tool", "dcs", 2379, 2380)
 		}},
 		"etcd":   {[]int{2380}, (*crashScene).runsOutOfSpace},

@@ -16,7 +16,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// Reload implements renderer.Reloader. It updates the settings first, then the addresses of etcd.
+// Reload implements renderer.Reloader. It updates the addresses of etcd first, because Patroni keeps the settings there.
 func (r Renderer) Reload(ctx context.Context, machine renderer.Machine, a renderer.App, instance string, spec renderer.Spec) error {
 	if !managed(a) {
 		if err := reloadSingle(ctx, a, inside{machine, instance}, spec.InPlace.Files); err != nil {
@@ -25,15 +25,15 @@ func (r Renderer) Reload(ctx context.Context, machine renderer.Machine, a render
 		return nil
 	}
 	l := reload{r, a, inside{machine, instance}, within(a, machine, instance)}
-	for _, f := range spec.InPlace.Files {
-		var err error
-		switch f.Path {
-		case reloadablePath:
-			err = l.settings(ctx, f)
-		case dcsPath:
-			err = l.dcs(ctx, f)
+	for _, step := range []struct {
+		path   string
+		update func(context.Context, renderer.File) error
+	}{{dcsPath, l.dcs}, {reloadablePath, l.settings}} {
+		at := slices.IndexFunc(spec.InPlace.Files, func(f renderer.File) bool { return f.Path == step.path })
+		if at < 0 {
+			continue
 		}
-		if err != nil {
+		if err := step.update(ctx, spec.InPlace.Files[at]); err != nil {
 			return fmt.Errorf("could not reload PostgreSQL in %s: %w", instance, err)
 		}
 	}
@@ -234,14 +234,17 @@ func (l reload) dcs(ctx context.Context, f renderer.File) error {
 	if follows(began, f.Content) {
 		return l.inside.write(ctx, f) // Patroni reads the file at its next start
 	}
+	if l.checkConnected(ctx) != nil { // etcd was created again. There may be no leader until the other servers have the new addresses too.
+		return l.restartWith(ctx, f, l.checkConnected)
+	}
 	if err := l.checkManaged(ctx); err != nil {
 		return err
 	}
-	if err = l.restartWith(ctx, f); err == nil || was == "" {
+	if err = l.restartWith(ctx, f, l.checkManaged); err == nil || was == "" {
 		return err
 	}
 	f.Content = was
-	return errors.Join(err, l.restartWith(ctx, f))
+	return errors.Join(err, l.restartWith(ctx, f, l.checkManaged))
 }
 
 // startedWithPath records the etcd addresses that the running Patroni read when it started.
@@ -287,6 +290,12 @@ func (l reload) reachable(ctx context.Context) error {
 	return fmt.Errorf("only %d of %d etcd members are reachable from the instance, but Patroni needs a majority: %w", answered, len(members), errors.Join(why...))
 }
 
+// checkConnected returns an error unless Patroni can read its cluster from etcd.
+func (l reload) checkConnected(ctx context.Context) error {
+	_, err := l.patroni.cluster(ctx)
+	return err
+}
+
 // checkManaged returns an error unless Patroni manages a running PostgreSQL in a cluster with a leader.
 func (l reload) checkManaged(ctx context.Context) error {
 	v, err := l.patroni.cluster(ctx)
@@ -303,8 +312,8 @@ func (l reload) checkManaged(ctx context.Context) error {
 	return err
 }
 
-// restartWith restarts Patroni with a new file and waits until it manages PostgreSQL again.
-func (l reload) restartWith(ctx context.Context, f renderer.File) error {
+// restartWith restarts Patroni with a new file and waits until the check passes.
+func (l reload) restartWith(ctx context.Context, f renderer.File, check func(context.Context) error) error {
 	if err := l.inside.write(ctx, f); err != nil {
 		return err
 	}
@@ -313,7 +322,7 @@ func (l reload) restartWith(ctx context.Context, f renderer.File) error {
 	}
 	var err error
 	for range restartAttempts {
-		if err = l.checkManaged(ctx); err == nil {
+		if err = check(ctx); err == nil {
 			return l.inside.write(ctx, renderer.File{Path: startedWithPath, Content: f.Content})
 		}
 		if late := l.wait(ctx, restartInterval); late != nil {

@@ -178,3 +178,25 @@ func TestPatroniKeepsAddressesIfNewEtcdIsUnreachable(t *testing.T) {
 		t.Error("the file was replaced")
 	}
 }
+
+// If etcd is created again, Patroni knows none of its addresses, and so answers no request about the cluster until it is restarted.
+func TestPatroniThatHasLostEtcdGetsTheNewAddresses(t *testing.T) {
+	a := newApp(t, nil)
+	f := reloadable(t, a)
+	kills := etcd(t, f, "10.0.2.")
+	connected := f.asks
+	f.asks = func(url string, command []string) (incus.ExecResult, bool) {
+		if *kills == 0 && strings.Contains(url, ":8008") {
+			return incus.ExecResult{ExitCode: 1, Stderr: []byte("Remote end closed connection without response")}, true
+		}
+		return connected(url, command)
+	}
+
+	a.Upstreams = map[string]renderer.Upstream{"dcs": {App: "etcd", Type: "etcd", Replicas: []renderer.UpstreamReplica{{Replica: "0", Address: "10.0.2.1"}}}}
+	if err := reloaded(t, f, a); err != nil || *kills != 1 {
+		t.Errorf("%v, %d restarts", err, *kills)
+	}
+	if got := f.machine("db-0-g0").Read(t, dcsPath); !strings.Contains(got, "10.0.2.1:2379") {
+		t.Errorf("the file contains %s", got)
+	}
+}
