@@ -42,7 +42,7 @@ resource "homelabops_app" "metrics" {
   image    = "prom/prometheus:v3.5.0"
   replicas = 1
   params   = { config = "global: { scrape_interval: 15s }" }
-  volumes  = { data = { path = "/prometheus" } }
+  volumes  = { data = { path = "/prometheus", local = true, local_reason = "one replica" } }
 }
 
 resource "homelabops_app" "edge" {
