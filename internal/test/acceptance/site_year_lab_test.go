@@ -273,7 +273,9 @@ func (s operatedSite) getsANodeBackTooLate() {
 		o.hears(back, standby+" does not replicate")
 		says(s.t, o.types("homelabops status"), "not replicating", standby+" does not replicate", web+" has missed an update",
 			o.instanceOn("edge", node)+" has missed an update of web")
-		says(s.t, o.follows("Rebuild a broken member", 0, node), "rebuilds the broken member "+standby, "Its own data is deleted")
+		out := o.follows("Rebuild a broken member", 0, node)
+		says(s.t, out, "rebuilds the broken member "+standby, "Its volumes are kept")
+		o.types(partOf(s.t, out, "`(incus storage volume delete [^`]*)`"))
 	})
 	o.isWell()
 	says(s.t, s.sql("show max_slot_wal_keep_size"), "5GB")
