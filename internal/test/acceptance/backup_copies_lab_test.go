@@ -65,7 +65,7 @@ func TestOfficialCopyLeavesTheOriginalAlone(t *testing.T) {
 	}
 	s.Exec(t, s.project, "keys-0-g0", "etcdctl", "--user", "root:secret", "auth", "disable")
 
-	t.Log("the copy starts although its wal_level allows no logical slot, and takes no row while the original is away")
+	t.Log("the copy starts although its wal_level allows no logical slot, and takes no row while the original pauses")
 	says(t, run.applies(config+patroniApp("copy", "", backedUp(latest, `from = "db"`))), "The copy doesn't act as the original")
 	sql("db-0-g0", "alter subscription numbers disable")
 	sql("source-0-g0", "insert into numbers select generate_series(101, 150)")

@@ -42,8 +42,8 @@ func TestInspect(t *testing.T) {
 				if (len(found.Risks) == 0) != (row.risk == "") || !strings.Contains(fmt.Sprint(found.Risks), row.risk) {
 					t.Errorf("got the risks %v, want %q", found.Risks, row.risk)
 				}
-				healthy := slices.DeleteFunc(slices.Collect(maps.Values(found.Members)), func(m renderer.Member) bool { return m.Condition != renderer.Healthy })
-				if len(healthy) != row.healthy {
+				isSick := func(m renderer.Member) bool { return m.Condition != renderer.Healthy }
+				if healthy := slices.DeleteFunc(slices.Collect(maps.Values(found.Members)), isSick); len(healthy) != row.healthy {
 					t.Errorf("got the members %v, want %d healthy ones", found.Members, row.healthy)
 				}
 			})
