@@ -5,6 +5,7 @@ package main
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"net"
 	"net/netip"
 	"os"
@@ -95,9 +96,13 @@ func awaitHold(hasWatcher bool) error {
 		return nil
 	}
 	for end := time.Now().Add(time.Minute); !exists(launcher.HoldFile); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			return errors.New("could not read from Incus whether an update holds back clients, or could not do that with nftables")
+		if time.Now().Before(end) {
+			continue
 		}
+		if _, err := readTag(launcher.HoldKey); err != nil {
+			return fmt.Errorf("could not read from Incus whether an update holds back clients: %w", err)
+		}
+		return errors.New("the filter that holds back clients during an update was not installed within a minute")
 	}
 	return nil
 }
