@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
 )
 
 // replicatedStore is an App type with a way to write and to read a value.
@@ -85,7 +87,8 @@ func (s storeScene) has(name string, count int, value string) {
 func TestOfficialGaleraAndEtcdComeBackFromABackup(t *testing.T) {
 	for kind, store := range replicatedStores {
 		t.Run(kind, func(t *testing.T) {
-			repository := newStage(t).restServer()
+			// Not in parallel: the clusters share a kernel, and the guest API of Incus 7 fails for the second of two instances with one name.
+			repository := newStageOn(t, lab.Attach(t)).restServer()
 			s := storeScene{newOrdinaryScene(t), store, kind}
 			run := &cli{t: t, w: s.w}
 			common := s.block() + offsite(s.offerRepository(repository)) + `resource "homelabops_network" "apps" { name = "hl-apps" }` + "\n"
