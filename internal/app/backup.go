@@ -27,6 +27,8 @@ const (
 	// KeyInBackup is set on a volume of an upstream (an App that another App depends on), and names the App whose backups include the volume. The tag
 	// keeps a restore from mistaking the volume for a new one.
 	KeyInBackup = TagPrefix + "in-backup"
+	// KeyReplays is set on the temporary container in which PostgreSQL runs on a restored backup. It names the App that was backed up.
+	KeyReplays = TagPrefix + "replays"
 )
 
 // KeyHaltedBackup overrides KeyBackup if the backup settings change while the App has `running = false`, until an apply starts the instance again.

@@ -79,7 +79,7 @@ func execCommand(s *serverOptions) *cobra.Command {
 		if !*hasInput {
 			console.In = strings.NewReader("")
 		}
-		return on.attach(ctx, r, post, console, *hasTerminal && !f.noTerminal)
+		return on.attach(ctx, r.Name, post, console, *hasTerminal && !f.noTerminal)
 	})
 	return cmd
 }
@@ -174,9 +174,9 @@ func (s server) accountOf(ctx context.Context, r replica, user string) (files.Ow
 	return files.Owner{UID: account.UID, GID: account.GID}, nil
 }
 
-// attach runs a command in the replica's instance, connected to console, and returns its exit status as an exitCode. The command gets a terminal only
+// attach runs a command in an instance, connected to console, and returns its exit status as an exitCode. The command gets a terminal only
 // if wantsTerminal is set and both input and output are terminals.
-func (s server) attach(ctx context.Context, r replica, post incus.ExecPost, console incus.Console, wantsTerminal bool) error {
+func (s server) attach(ctx context.Context, instance string, post incus.ExecPost, console incus.Console, wantsTerminal bool) error {
 	stdin, stdinIsTerminal := terminalOf(console.In)
 	stdout, stdoutIsTerminal := terminalOf(console.Out)
 	newline := "\n"
@@ -195,10 +195,10 @@ func (s server) attach(ctx context.Context, r replica, post incus.ExecPost, cons
 		}
 	}
 
-	code, err := s.Client.AttachInstance(ctx, r.Name, post, console)
+	code, err := s.Client.AttachInstance(ctx, instance, post, console)
 	if errors.Is(err, incus.ErrCommandNotFound) { // Incus returns this error for the exit codes 126 and 127
 		if post.Command[0] != launcher.Path { // the launcher prints its own message
-			fmt.Fprintf(console.Err, "Error: %s could not find or run the command%s", r.Name, newline)
+			fmt.Fprintf(console.Err, "Error: %s could not find or run the command%s", instance, newline)
 		}
 		return exitCode(cmp.Or(max(code, 0), 127)) // without a positive code, use the shell's code for "command not found"
 	}

@@ -42,15 +42,17 @@ type historyEntry struct {
 const (
 	restorePointKind = "restore point"
 	backupKind       = "backup"
+	momentKind       = "moment"
 )
 
 // workloadHistory holds the restore points and backups of a stack, an App or an instance.
 type workloadHistory struct {
 	owner      string
-	replicas   replicas       // empty if the workload is gone
-	backups    files.Backups  // zero if there are none
-	entries    []historyEntry // newest first
-	backupsErr error          // why the backups could not be listed, if they couldn't
+	replicas   replicas        // empty if the workload is gone
+	backups    files.Backups   // zero if there are none
+	entries    []historyEntry  // newest first
+	periods    []backup.Period // of PostgreSQL, newest first
+	backupsErr error           // why the backups could not be listed, if they couldn't
 }
 
 func (p workloadHistory) instances() (all []incus.Instance) {
@@ -62,14 +64,16 @@ func (p workloadHistory) instances() (all []incus.Instance) {
 
 func historyCommand(s *serverOptions) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "history NAME [ENTRY] | NAME[/SERVICE]:PATH",
+		Use:   "history NAME [ENTRY|MOMENT] | NAME[/SERVICE]:PATH",
 		Short: "List restore points and backups, and show how to return to one",
 		Long: `List the restore points and the backups of a stack, an App or an instance, newest
-first. With an entry of that list, print the edits that return to it.
+first. With an entry of that list, print the edits that return to it. For
+PostgreSQL, it also lists the periods in which any moment can be such an entry.
 
 With a path, list that file or folder in the backups, for use with cp --backup.
 The backups of a stack that is gone can be listed too.`,
-		Example:               "  homelabops history shop\n  homelabops history shop shop-g3\n  homelabops history shop/web:/data/photos",
+		Example: "  homelabops history shop\n  homelabops history shop shop-g3\n  homelabops history pg-db " + app.MomentExample +
+			"\n  homelabops history shop/web:/data/photos",
 		Args:                  argsBetween(1, 2),
 		ValidArgsFunction:     s.completeNames(1),
 		DisableFlagsInUseLine: true,
@@ -111,9 +115,10 @@ type printable interface{ print(io.Writer) error }
 
 // historyOutput is the output of `homelabops history NAME`.
 type historyOutput struct {
-	Name     string         `json:"name"`
-	Entries  []historyEntry `json:"entries"`
-	Problems []string       `json:"problems"`
+	Name     string          `json:"name"`
+	Entries  []historyEntry  `json:"entries"`
+	Periods  []backup.Period `json:"periods,omitempty"` // in which PostgreSQL can return to any moment, newest first
+	Problems []string        `json:"problems"`
 }
 
 func (s server) listHistory(ctx context.Context, name string) (historyOutput, error) {
@@ -122,7 +127,7 @@ func (s server) listHistory(ctx context.Context, name string) (historyOutput, er
 		return historyOutput{}, err
 	}
 
-	h := historyOutput{Name: history.owner, Entries: append([]historyEntry{}, history.entries...), Problems: []string{}}
+	h := historyOutput{Name: history.owner, Entries: append([]historyEntry{}, history.entries...), Periods: history.periods, Problems: []string{}}
 	if history.backupsErr != nil {
 		h.Problems = append(h.Problems, "the backups could not be listed: "+oneLine(history.backupsErr.Error()))
 	}
@@ -152,9 +157,11 @@ func (s server) readHistory(ctx context.Context, name string) (history workloadH
 	history.backups, err = s.backupsOf(ctx, history.owner, history.replicas)
 	switch {
 	case err == nil:
+		_ = history.backups.UploadLog(ctx, s.Engine.Clock, time.Time{}) // without it, the last period ends a little earlier
 		var snapshots []backup.Snapshot
 		snapshots, history.backupsErr = history.backups.List()
 		history.addBackups(snapshots)
+		history.periods = backup.Periods(snapshots)
 	case lookupErr != nil:
 		return history, explainNoBackups(history.owner, lookupErr, err)
 	case !errors.Is(err, errNoBackups):
@@ -191,7 +198,10 @@ func (p *workloadHistory) addBackups(snapshots []backup.Snapshot) {
 		}
 
 		e := historyEntry{Name: name, Kind: backupKind, Time: s.Time.UTC(), Cause: "scheduled", Versions: map[string]string{}, snapshot: &s}
-		if s.Manual {
+		switch {
+		case s.StartsLog:
+			e.Cause = "to begin a period"
+		case s.Manual:
 			e.Cause = "on request"
 		}
 		for app, version := range s.Versions {
@@ -243,11 +253,36 @@ func (h historyOutput) print(out io.Writer) error {
 	// The example names the newest entry without a caution, if there is one.
 	example := h.Entries[max(slices.IndexFunc(h.Entries, func(e historyEntry) bool { return e.Caution == "" }), 0)]
 	footer = append(footer, fmt.Sprintf("To see how to return to an entry, name it: homelabops history %s %s", h.Name, example.Name))
+
+	if len(h.Periods) > 0 {
+		footer = append(footer, "", h.Name+" can also return to any moment in these periods:")
+		for _, p := range h.Periods {
+			footer = append(footer, "  "+app.MomentText(p.From)+" to "+app.MomentText(p.Until))
+		}
+		footer = append(footer, fmt.Sprintf("To see how, name the moment: homelabops history %s %s", h.Name, app.MomentText(h.Periods[0].Until)))
+	}
 	return printTable(out, rows, footer)
 }
 
-// findEntry returns the entry with the given name or backup ID.
-func (p workloadHistory) findEntry(name string) (historyEntry, error) {
+// entryOfMoment describes a moment as an entry of the history. Its snapshot is the backup on which the write-ahead log is replayed.
+func (p workloadHistory) entryOfMoment(text string, now time.Time) (historyEntry, error) {
+	moment, err := app.ParseMoment(text)
+	if err != nil {
+		return historyEntry{}, err
+	}
+	if p.backupsErr != nil || p.backups.List == nil {
+		return historyEntry{}, fmt.Errorf("a moment needs backups, but those of %s could not be listed: %w", p.owner, cmp.Or(p.backupsErr, errNoBackups))
+	}
+	base, err := p.backups.Choose(backup.Choice{Moment: moment}, now)
+	return historyEntry{Name: app.MomentText(moment), Kind: momentKind, Time: moment, Versions: base.Versions, snapshot: &base}, err
+}
+
+// findEntry returns the entry with the given name, backup ID or moment.
+func (p workloadHistory) findEntry(name string, now time.Time) (historyEntry, error) {
+	if app.IsMoment(name) {
+		return p.entryOfMoment(name, now)
+	}
+
 	var names []string
 	for _, e := range p.entries {
 		if e.Name == name || e.Name == app.BackupPoint(name) {

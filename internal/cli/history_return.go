@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -8,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
@@ -34,7 +36,7 @@ func (s server) restoreInstructions(ctx context.Context, name, chosen string) (r
 	if err != nil {
 		return restoreInstructions{}, err
 	}
-	entry, err := history.findEntry(chosen)
+	entry, err := history.findEntry(chosen, s.Engine.Clock.Now())
 	if err != nil {
 		return restoreInstructions{}, err
 	}
@@ -50,7 +52,7 @@ func (s server) restoreInstructions(ctx context.Context, name, chosen string) (r
 
 	// restore_point only takes effect when its value changes, so restoring the same entry again needs an apply without it. That apply must come
 	// before the image edits, or an old image would start on the current data.
-	if wasRestoredLast := history.replicas[0].Tags.Restored == entry.Name; wasRestoredLast {
+	if wasRestoredLast := history.replicas[0].Tags.Restored == app.PointName(entry.Name); wasRestoredLast {
 		result.addStep("Remove restore_point from the resource, and run `homelabops apply`. That line has acted once, and has to be absent for one apply.")
 	}
 
@@ -58,6 +60,9 @@ func (s server) restoreInstructions(ctx context.Context, name, chosen string) (r
 	// workload, but a separate App that the workload depends on.
 	for _, r := range history.replicas.onePerApp() {
 		if at := slices.IndexFunc(pastApps, func(a restore.App) bool { return a.Name == r.Tags.App }); at >= 0 {
+			if entry.Kind == momentKind && opensData(r, pastApps[at].Version) { // the App may have had its present image at that moment
+				continue
+			}
 			result.addImageSteps(r, pastApps[at], s.Remotes)
 		}
 	}
@@ -70,6 +75,12 @@ func (s server) restoreInstructions(ctx context.Context, name, chosen string) (r
 	result.addStep("In the resource with name = %q, set `restore_point = %q`.", history.owner, entry.Name)
 	result.addStep("Run `homelabops apply`.")
 	return result, nil
+}
+
+// opensData reports whether a replica of PostgreSQL has the same major version as the one that has written some data.
+func opensData(r replica, dataVersion string) bool {
+	step := version.CheckStep(version.PostgreSQL, dataVersion, r.Tags.Version)
+	return step.Allowed && !step.Upgrade
 }
 
 // addRecoverySteps adds the steps that bring back a workload without instances. pastApps are the Apps in the chosen backup.
@@ -98,9 +109,13 @@ func (w *restoreInstructions) addRecoverySteps(ctx context.Context, s server, pa
 			w.addStep("Check that %s has the image %s.", name, a.Image)
 		}
 	}
-	w.addStep("In the resource with name = %q, set `restore = %q` in `backup`.", w.Owner, w.snapshot.ID)
+	w.addStep("In the resource with name = %q, set `restore = %q` in `backup`.", w.Owner, cmp.Or(app.BackupID(w.Name), w.Name))
 	w.addStep("Run `homelabops apply`.")
-	w.addStep("Remove that ID again, or the next recovery gets the same backup.")
+	if w.Kind == momentKind {
+		w.addStep("Remove that moment again, or the next recovery gets the same data.")
+	} else {
+		w.addStep("Remove that ID again, or the next recovery gets the same backup.")
+	}
 	return nil
 }
 
@@ -165,6 +180,9 @@ func (w restoreInstructions) print(out io.Writer) error {
 	if !w.isGone {
 		lines = append(lines, "", "Your other settings stay as they are now.")
 		lines = append(lines, "What was written since then is lost to the application. The present data first becomes a restore point, so you can undo this.")
+	}
+	if w.Kind == momentKind {
+		lines = append(lines, "", fmt.Sprintf("To only look at that data, or to get one table back, run: homelabops open %s %s", w.Owner, w.Name))
 	}
 	if w.Caution != "" {
 		lines = append(lines, colourize(out, yellow, "CAUTION:")+" "+w.Name+" "+w.Caution+".")

@@ -91,7 +91,7 @@ by the variables HOMELABOPS_*, or else on this machine.`,
 	s := &serverOptions{options: options}
 	onServer := []*cobra.Command{
 		statusCommand(s), logsCommand(s), execCommand(s), cpCommand(s), dfCommand(s), outdatedCommand(s),
-		restartCommand(s), backupCommand(s), historyCommand(s), switchoverCommand(s),
+		restartCommand(s), backupCommand(s), historyCommand(s), openCommand(s), switchoverCommand(s),
 	}
 	for _, cmd := range onServer {
 		cmd.Flags().StringVar(&s.remote, "remote", "", "remote of the Incus CLI")

@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
@@ -97,6 +98,12 @@ func printStatus(out io.Writer, o status) error {
 	}
 
 	var footer []string
+	for _, r := range o.Instances {
+		if text := r.LogText(time.Now()); text != "" {
+			footer = append(footer, r.Name+": "+text+".")
+		}
+	}
+	footer = slices.Compact(footer)
 	for _, use := range o.Networks {
 		footer = append(footer, fmt.Sprintf("Network %s: %s.", use.Name, use))
 	}

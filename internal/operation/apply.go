@@ -53,6 +53,7 @@ var applyPhases = []phase{
 	{run: releaseImages},
 	{run: clearHaltedBackup},
 	{run: finishRestore},
+	{run: releaseLog},
 	{run: drill}, // a test restore of the latest backup; comes last, so that a problem with backups doesn't prolong the downtime
 }
 

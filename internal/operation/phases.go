@@ -244,6 +244,14 @@ func finishRestore(ctx context.Context, o *operation) error {
 	return nil
 }
 
+// releaseLog makes PostgreSQL stop keeping its write-ahead log for a backup that it no longer uses.
+func releaseLog(ctx context.Context, o *operation) error {
+	if o.App != nil {
+		o.Warnings.Add(o.recoveryJob.ReleaseLog(ctx)...)
+	}
+	return nil
+}
+
 // drill tests the latest backup by restoring it into a sandbox, if such a test is due.
 func drill(ctx context.Context, o *operation) error {
 	warnings, err := o.recoveryJob.Drill(ctx)

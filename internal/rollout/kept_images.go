@@ -82,6 +82,15 @@ func (e *Engine) FetchImages(ctx context.Context, wanted []image.Wanted) (all []
 	return all, nil
 }
 
+// FindImage returns the image for a temporary container, and downloads it if necessary.
+func (e *Engine) FindImage(ctx context.Context, need image.Need) (image.Image, error) {
+	server, err := e.Incus.GetServer(ctx)
+	if err != nil {
+		return image.Image{}, err
+	}
+	return e.images(server.Environment.Architectures).Find(ctx, need)
+}
+
 // KeepImages protects images from deletion until the workload is created and calls ReleaseImages.
 func (e *Engine) KeepImages(ctx context.Context, w Workload, all []image.Kept) error {
 	for _, k := range all {

@@ -1,6 +1,7 @@
 package files
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,8 +9,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // This file selects one of a workload's backups, and the layout by which the user's paths are read. Neither needs an instance of the workload.
@@ -39,7 +42,7 @@ func NewBackups(ctx context.Context, agents backup.Agents, owner string) (Backup
 func (all Backups) folder() string { return path.Join(backup.SourceFolder, all.owner) }
 
 // Latest is the ID that selects the newest complete backup.
-const Latest = "latest"
+const Latest = backup.Latest
 
 // choose returns the backup with the given ID among an owner's backups. Several servers may share a repository, so Latest prefers the backups with the
 // origin of this server. A new server has none yet.
@@ -64,11 +67,43 @@ type Subject struct {
 
 // Open returns the backup with the given ID, or with the ID Latest.
 func (all Backups) Open(ctx context.Context, id string, of Subject) (Backup, error) {
-	snapshots, err := all.nonEmptyList()
+	s, err := all.find(id)
 	if err != nil {
 		return Backup{}, err
 	}
+	manifest, err := all.Agents.Manifest(ctx, s)
+	return Backup{Snapshot: s, Manifest: manifest, backups: all, layouts: of.layoutsIn(manifest)}, err
+}
 
+// UploadLog has a PostgreSQL App upload its newest write-ahead log; see backup.Agents.UploadLog. It must be called before List.
+func (all Backups) UploadLog(ctx context.Context, clock retry.Clock, needed time.Time) error {
+	return all.Agents.UploadLog(ctx, clock, all.owner, needed)
+}
+
+// Choose returns the backup that has the data of a choice, or on which the write-ahead log is replayed to get that data.
+func (all Backups) Choose(c backup.Choice, now time.Time) (backup.Snapshot, error) {
+	s, err := all.find(cmp.Or(c.ID, Latest))
+	snapshots, _ := all.List()
+	if c.ID != "" {
+		snapshots = []backup.Snapshot{s}
+	}
+	switch {
+	case err != nil:
+		return s, err
+	case c.IsLatest:
+		return backup.Furthest(s, snapshots), nil
+	case !c.Moment.IsZero():
+		return backup.BaseFor(snapshots, c.Moment, now, all.repository.agent.Settings.Origin())
+	}
+	return s, nil
+}
+
+// find returns the backup with the given ID, or with the ID Latest.
+func (all Backups) find(id string) (backup.Snapshot, error) {
+	snapshots, err := all.nonEmptyList()
+	if err != nil {
+		return backup.Snapshot{}, err
+	}
 	s, found := choose(snapshots, id, all.repository.agent.Settings.Origin())
 	if !found {
 		const maxExamples = 5
@@ -76,11 +111,9 @@ func (all Backups) Open(ctx context.Context, id string, of Subject) (Backup, err
 		for _, s := range snapshots[:min(len(snapshots), maxExamples)] {
 			others = append(others, fmt.Sprintf("%s (%s)", s.ID, backup.When(s.Time)))
 		}
-		return Backup{}, fmt.Errorf("%s has no backup %q. Choose an ID, such as %s", all.owner, id, strings.Join(others, ", "))
+		return s, fmt.Errorf("%s has no backup %q. Choose an ID, such as %s", all.owner, id, strings.Join(others, ", "))
 	}
-
-	manifest, err := all.Agents.Manifest(ctx, s)
-	return Backup{Snapshot: s, Manifest: manifest, backups: all, layouts: of.layoutsIn(manifest)}, err
+	return s, nil
 }
 
 func (all Backups) nonEmptyList() ([]backup.Snapshot, error) {

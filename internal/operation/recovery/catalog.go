@@ -11,6 +11,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
 // This file chooses a backup from the list of a repository. Each backup has an owner (the stack or App) and an origin (the server and project that made
@@ -42,26 +43,51 @@ func (c catalog) byOrigin() (all []catalog) {
 	return all
 }
 
-// choose returns the backup with the given ID among the backups of the owners. id may also be Latest. localOrigin is this server's origin.
-func (c catalog) choose(id, localOrigin string, owners ...string) (backup.Snapshot, error) {
-	own := c.ownedBy(owners...)
+// choose returns the backup for a choice among the backups of the owners. localOrigin is this server's origin.
+func (c catalog) choose(choice backup.Choice, now time.Time, localOrigin string, owners ...string) (backup.Snapshot, error) {
+	own, id := c.ownedBy(owners...), choice.ID
 	switch {
+	case id == "" && !choice.Moment.IsZero():
+		return own.baseFor(choice.Moment, now, localOrigin, owners[0])
 	case len(own) == 0:
 		return backup.Snapshot{}, validationError("the repository has no complete backup of %q, only of %q. Check repository and the name. "+
 			"For a first start without data, remove backup.restore", owners[0], c.owners())
-	case id == Latest:
-		return own.latest(localOrigin)
+	case id == "":
+		newest, err := own.latest(localOrigin)
+		return backup.Furthest(newest, own), err
 	}
 
 	var choices []string
 	for _, s := range own {
-		if strings.HasPrefix(id, s.ID) { // s.ID is a short ID, and the user may have written the full one
+		isNamed := strings.HasPrefix(id, s.ID) // s.ID is a short ID, and the user may have written the full one
+		if isNamed && !choice.Moment.IsZero() {
+			return catalog{s}.baseFor(choice.Moment, now, localOrigin, s.Owner)
+		}
+		if isNamed {
 			return s, nil
 		}
 		choices = append(choices, fmt.Sprintf("%s (%s)", s.ID, backup.When(s.Time)))
 	}
 	return backup.Snapshot{}, validationError("the repository has no complete backup %s of %q. Its latest are %s",
 		id, owners[0], strings.Join(choices[:min(len(choices), 5)], ", "))
+}
+
+// baseFor returns the backup on which the write-ahead log is replayed to reach a moment. A copy has the backups of its original too, which count only for
+// the moments that the backups of preferredOwner don't cover.
+func (c catalog) baseFor(moment, now time.Time, localOrigin, preferredOwner string) (backup.Snapshot, error) {
+	if s, err := backup.BaseFor(c.ownedBy(preferredOwner), moment, now, localOrigin); err == nil {
+		return s, nil
+	}
+	s, err := backup.BaseFor(c, moment, now, localOrigin)
+	if err != nil {
+		return s, fmt.Errorf("%w: %w", inventory.ErrRefused, err)
+	}
+	return s, nil
+}
+
+// reach returns the time of the newest data in the backups and their write-ahead logs.
+func (c catalog) reach() time.Time {
+	return slices.MaxFunc(c, func(a, b backup.Snapshot) int { return a.Reach().Compare(b.Reach()) }).Reach()
 }
 
 func (c catalog) owners() []string {
@@ -86,6 +112,7 @@ const soleOriginPeriod = 30 * 24 * time.Hour
 func (c catalog) latest(localOrigin string) (backup.Snapshot, error) {
 	newest := c[0]
 	origins := c.byOrigin() // backups without tags may come from any server, so they count as a separate origin
+	others := c.where(func(s backup.Snapshot) bool { return s.Origin != newest.Origin })
 	reason := fmt.Sprintf("several servers or projects have backed up %q, for example after a trial of the recovery. ", newest.Owner)
 	beforeLoss, lost := newest.FindBeforeLoss(c) // the last backup before a loss of most of the data, if newest records such a loss
 	switch {
@@ -94,9 +121,8 @@ func (c catalog) latest(localOrigin string) (backup.Snapshot, error) {
 			newest.Owner, beforeLoss.ID, backup.When(beforeLoss.Time), describeSize(beforeLoss))
 	case newest.Unverified:
 		reason = fmt.Sprintf("the newest backup of %q has lost the tag that shows that it is complete. ", newest.Owner)
-	// The choice is clear. origins[1][0] is the newest backup of any other origin.
-	case len(origins) == 1, newest.RecoveredAt.After(origins[1][0].Time),
-		newest.Origin == localOrigin && newest.Time.Sub(origins[1][0].Time) >= soleOriginPeriod:
+	// The choice is clear.
+	case len(others) == 0, newest.RecoveredAt.After(others.reach()), newest.Origin == localOrigin && newest.Time.Sub(others.reach()) >= soleOriginPeriod:
 		return newest, nil
 	}
 
@@ -117,6 +143,9 @@ func (c catalog) describeOrigin(localOrigin string) string {
 	}
 	if len(c) > 1 {
 		history = fmt.Sprintf("%d backups since %s", len(c), c[len(c)-1].Time.UTC().Format(time.DateOnly))
+	}
+	if furthest := backup.Furthest(s, c); !furthest.Log.Until.IsZero() {
+		history += fmt.Sprintf(". With the writes up to %s: %s", backup.When(furthest.Log.Until), backup.Choice{ID: furthest.ID, IsLatest: true})
 	}
 	return fmt.Sprintf("%s: %s, %s, origin %s, %s", s.ID, backup.When(s.Time), describeSize(s), origin, history)
 }

@@ -72,7 +72,7 @@ func TestLatestIsNeverAGuess(t *testing.T) {
 		{"a trial after backups that have lost their tags", "u1 a2", "n", asks},
 		{"the real server, long after a backup has lost its tags", "u1 a2 a32", "a", "a32"},
 	} {
-		got, err := history(t, "shop", c.backups).choose(Latest, c.here, "shop")
+		got, err := history(t, "shop", c.backups).choose(choiceOf(Latest), time.Time{}, c.here, "shop")
 		expect(t, c.name, got.ID, err, c.want)
 	}
 }
@@ -92,20 +92,20 @@ func TestWhichBackupIsChosen(t *testing.T) {
 		{"the newest has lost its data", shrunk, Latest, "has lost most of its data"},
 		{"the only one is unverified", history(t, "shop", "u1"), Latest, "has lost the tag"},
 	} {
-		got, err := c.backups.choose(c.id, "a", "shop")
+		got, err := c.backups.choose(choiceOf(c.id), time.Time{}, "a", "shop")
 		expect(t, c.name, got.ID, err, c.want)
 	}
 }
 
 func TestOriginsOfOtherOwnersDontCount(t *testing.T) {
 	t.Parallel()
-	got, err := slices.Concat(history(t, "blog", "b3"), history(t, "shop", "a1 a2")).choose(Latest, "n", "shop")
+	got, err := slices.Concat(history(t, "blog", "b3"), history(t, "shop", "a1 a2")).choose(choiceOf(Latest), time.Time{}, "n", "shop")
 	expect(t, "shop", got.ID, err, "a2")
 }
 
 func TestRefusalListsTheLatestBackupOfEachOrigin(t *testing.T) {
 	t.Parallel()
-	_, err := history(t, "shop", "a1 a2 b3").choose(Latest, "a", "shop")
+	_, err := history(t, "shop", "a1 a2 b3").choose(choiceOf(Latest), time.Time{}, "a", "shop")
 	expect(t, "list", "", err, `
 - b3: 2026-01-03 03:30:00 UTC, 2.0 KiB, origin b, its only backup
 - a2: 2026-01-02 03:30:00 UTC, 2.0 KiB, origin a (this server), 2 backups since 2026-01-01

@@ -12,6 +12,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
@@ -48,12 +49,12 @@ func (j *Job) Check(ctx context.Context) ([]inventory.Problem, error) {
 	return slices.Concat(all, j.previewRestore(ctx), j.archiveWarnings()), err
 }
 
-// previewRestore describes what the apply will restore. Except for an incompatible database, errors become warnings, because the same apply may still
+// previewRestore describes what the apply will restore. Except for an incompatible database and a moment without data, errors become warnings, because the same apply may still
 // create or fix the homelabops_backup through which the repository is read.
 func (j *Job) previewRestore(ctx context.Context) []inventory.Problem {
 	s := j.groupState()
 	all, err := j.previewVolumeRestore(ctx, s)
-	if errors.Is(err, errIncompatibleDatabase) {
+	if errors.Is(err, errIncompatibleDatabase) || errors.Is(err, backup.ErrNoMoment) {
 		return []inventory.Problem{{Err: err}}
 	}
 	if err != nil {
@@ -99,7 +100,7 @@ func (j *Job) previewVolumeRestore(ctx context.Context, s groupState) ([]invento
 	}
 	all := s.restoreWarnings(opened, planTitles)
 	if j.HasLostDataNode { // the node with the data is lost, so add the backup's age to the first warning, which names the backup
-		age := strings.TrimSpace(humanize.RelTime(opened.Time, j.Engine.Clock.Now(), "", "")) // without a suffix such as "ago"
+		age := strings.TrimSpace(humanize.RelTime(opened.dataTime(), j.Engine.Clock.Now(), "", "")) // without a suffix such as "ago"
 		all[0].Err = fmt.Errorf("%w. The backup's age is %s, and it lacks all that was written since", all[0].Err, strings.Replace(age, "now", "0 seconds", 1))
 	}
 	return all, nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
@@ -16,7 +17,7 @@ import (
 // The decision has three steps: needsBackupList, then choose to pick a backup from that list, and shouldRestore once the backup's manifest has been
 // read.
 //
-// s.Restore is the argument backup.restore: Latest, None, the ID of a backup, or "" if it is not set. s.From is backup.from, another owner whose backups
+// s.Restore is the argument backup.restore: None, a backup.Choice such as Latest, or "" if it is not set. s.From is backup.from, another owner whose backups
 // are restored. s.Folders is backup.folders, the folders of the server that backups include.
 
 // groupState holds a group's backup policy and its state on the server.
@@ -25,6 +26,7 @@ type groupState struct {
 	owner       string
 	localOrigin string // identifies this server and project in backups; empty if no agent is running
 	isServing   bool   // the group has active instances
+	now         time.Time
 
 	// dataVolumes hold the group's data: its own volumes, and the volumes of upstreams with which it has already run.
 	dataVolumes []volume.Stored
@@ -45,9 +47,8 @@ type groupState struct {
 // withoutAbandonedRestore handles a user who names another backup than the one that a failed apply has restored. It moves the volumes of that restore
 // to abandonedVolumes, and returns the state as it is without them.
 func (s groupState) withoutAbandonedRestore() groupState {
-	namesBackup := s.RequestsRestore() && s.Restore != Latest
-	isOfOtherBackup := func(v volume.Stored) bool { return !strings.HasPrefix(s.Restore, v.Config[app.KeyRestoring]) }
-	if s.isServing || !namesBackup || !slices.ContainsFunc(s.restoringVolumes, isOfOtherBackup) {
+	isOfOtherBackup := func(v volume.Stored) bool { return !asksFor(choiceOf(s.Restore), choiceOf(v.Config[app.KeyRestoring])) }
+	if s.isServing || !s.RequestsRestore() || !slices.ContainsFunc(s.restoringVolumes, isOfOtherBackup) {
 		return s
 	}
 
@@ -64,6 +65,23 @@ func (s groupState) withoutAbandonedRestore() groupState {
 		}
 	}
 	return s
+}
+
+// asksFor reports whether the data that was restored for one choice is also what the user wants now. Latest continues with any backup, but not with an
+// earlier moment.
+func asksFor(wanted, restored backup.Choice) bool {
+	if wanted.ID == "" {
+		return wanted.Moment.Equal(restored.Moment)
+	}
+	return strings.HasPrefix(wanted.ID, restored.ID) && wanted.Moment.Equal(restored.Moment) && wanted.IsLatest == restored.IsLatest
+}
+
+// choice returns which data is restored.
+func (s groupState) choice() backup.Choice {
+	if len(s.restoringVolumes) > 0 { // an interrupted restore must continue with the same backup
+		return choiceOf(s.restoringVolumes[0].Config[app.KeyRestoring])
+	}
+	return choiceOf(cmp.Or(s.Restore, Latest))
 }
 
 func (s groupState) lacksData() bool { return len(s.missingVolumes)+len(s.freshUpstreamVolumes) > 0 }
@@ -98,24 +116,22 @@ func (s groupState) needsBackupList() (bool, error) {
 
 // choose returns the backup to pass to shouldRestore, or nil if there is no backup to consider.
 func (s groupState) choose(c catalog) (*backup.Snapshot, error) {
-	id := cmp.Or(s.Restore, Latest)
 	from := cmp.Or(s.From, s.owner)
 	own := c.ownedBy(s.owner)
 	switch {
-	case len(s.restoringVolumes) > 0: // an interrupted restore must continue with the same backup
-		id = s.restoringVolumes[0].Config[app.KeyRestoring]
+	case len(s.restoringVolumes) > 0: // the choice is that of the interrupted restore
 	case len(own) == 0 && !s.RequestsRestore(): // the first start of a new group
 		return nil, nil
 	case len(own) > 0 && len(s.dataVolumes) > 0:
 		// The group has data, so this backup is never restored. It only shows whether a missing volume used to have data. Prefer the newest backup from
 		// this server.
 		return &slices.Concat(own.fromOrigin(s.localOrigin), own)[0], nil
-	case len(own) > 0 && from != s.owner && id == Latest: // Latest could mean the group's own backup or that of backup.from
+	case len(own) > 0 && from != s.owner && s.Restore == Latest: // Latest could mean the group's own backup or that of backup.from
 		return nil, validationError("the repository has backups of both %q and %q. Remove backup.from, or set backup.restore to the ID of a backup",
 			s.owner, from)
 	}
 
-	chosen, err := c.choose(id, s.localOrigin, from)
+	chosen, err := c.choose(s.choice(), s.now, s.localOrigin, from)
 	if err != nil {
 		return nil, err
 	}

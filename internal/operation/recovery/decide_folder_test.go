@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"testing"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
@@ -70,11 +71,11 @@ func TestLatestAsksAfterALoss(t *testing.T) {
 		c := history(t, "shop", backups)
 		c[0].LastBeforeLoss = "a1"
 		c[0].Size = 746
-		_, err := c.choose(Latest, here, "shop")
+		_, err := c.choose(choiceOf(Latest), time.Time{}, here, "shop")
 		expect(t, backups, "", err, "has lost most of its data")
 		expect(t, backups, "", err, "- a1: 2026-01-01 03:30:00 UTC, 2.0 KiB")
 
-		got, err := c.choose(c[0].ID, here, "shop")
+		got, err := c.choose(choiceOf(c[0].ID), time.Time{}, here, "shop")
 		expect(t, backups, got.ID, err, c[0].ID)
 	}
 }

@@ -82,7 +82,8 @@ func (j *Job) Drill(ctx context.Context) (app.Warnings, error) {
 
 // runDrill does in a sandbox what an apply of the same configuration would do on an empty server. It tests only backups that this server has made.
 func (j *Job) runDrill(ctx context.Context) error {
-	c, err := j.listBackups(ctx, Latest)
+	latest := backup.Choice{IsLatest: true}
+	c, err := j.listFor(ctx, latest, j.owner())
 	if err != nil {
 		return err
 	}
@@ -90,7 +91,7 @@ func (j *Job) runDrill(ctx context.Context) error {
 	if len(own) == 0 {
 		return errors.New("the repository has no complete backup of it from this server")
 	}
-	opened, err := j.openBackup(ctx, c, own[0]) // the newest
+	opened, err := j.openBackup(ctx, c, own[0], latest) // the newest
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/operation/replay"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -38,7 +39,8 @@ func (j *Job) fillVolumes(ctx context.Context, opened *openedBackup, volumes map
 
 	err := j.fillThroughAgent(ctx, j.owner(), opened, volumes, func(err error) error { return j.checkDamage(opened, j.collectDamage(err)) })
 	switch {
-	case err == nil, errors.Is(err, inventory.ErrRefused): // a refusal comes from a check before the download, so there is nothing to resume
+	// A refusal comes from a check before the download, and a replay has changed the files, so there is nothing to resume.
+	case err == nil, errors.Is(err, inventory.ErrRefused), errors.Is(err, replay.ErrReplay):
 		return err
 	case j.isServing() && poolIsFull.MatchString(err.Error()): // free the space, because the running instances need it
 		return errors.Join(err, j.Engine.Volumes(nil).DeletePartials(context.WithoutCancel(ctx), partialDownloadOwner(j.owner())))
@@ -78,11 +80,13 @@ func (j *Job) fillThroughAgent(ctx context.Context, name string, opened *openedB
 			return err
 		}
 		j.Engine.Instances().Log(ctx, "restore "+opened.String(), app.StepLogFields())
-		// The agent's command "fill" restores the named folders of the backup into target.
-		omitted, err := agent.Run(ctx, append([]string{"fill", opened.snapshot.ID, opened.snapshot.Owner, target}, slices.Sorted(maps.Keys(volumes))...)...)
+		omitted, err := agent.Fill(ctx, opened.snapshot, target, slices.Sorted(maps.Keys(volumes)))
 		j.warnOmittedMetadata(opened, omitted)
+		if err := checkResult(err); err != nil {
+			return err
+		}
 		isCopy := opened.snapshot.Owner != j.owner()
-		if err = checkResult(err); err != nil || !isCopy {
+		if err := j.replayLog(ctx, opened, agent, target, volumes); err != nil || !isCopy {
 			return err
 		}
 		return j.quietCopies(ctx, all)
@@ -133,6 +137,7 @@ func (j *Job) checkSpace(ctx context.Context, opened *openedBackup, volumes map[
 	}
 
 	needs := map[inventory.Location]uint64{}
+	logBytes := opened.logBytes // the write-ahead log goes beside the first volume
 	for _, v := range opened.Volumes {
 		p, used := volumes[v.Folder]
 		if !used {
@@ -145,6 +150,8 @@ func (j *Job) checkSpace(ctx context.Context, opened *openedBackup, volumes map[
 		if !begun { // a resumed download has already passed this check
 			needs[p.Location] += v.Bytes
 		}
+		needs[p.Location] += logBytes
+		logBytes = 0
 		if fleet.Find(pools, p.Pool).Driver == "dir" { // in a dir pool, the snapshot for the restore point is another full copy
 			needs[p.Location] += v.Bytes
 		}

@@ -27,6 +27,9 @@ import (
 // openedBackup is a backup whose manifest has been read. The Apps and volumes in the manifest are renamed for the group that restores it.
 type openedBackup struct {
 	backup.Manifest
+	stored   backup.Manifest // with the names of that time
+	choice   backup.Choice   // says how much of a database's write-ahead log is replayed on the backup
+	logBytes uint64          // the estimated size of that log
 	snapshot backup.Snapshot
 	newest   backup.Snapshot // the newest backup of the same owner
 	// beforeRecovery is the newest backup of another origin, if the origin of this backup has been restored since.
@@ -35,7 +38,11 @@ type openedBackup struct {
 
 // String describes the backup for messages, with its ID, owner, time and size.
 func (opened *openedBackup) String() string {
-	return fmt.Sprintf("backup %s of %s (%s, %s)", opened.snapshot.ID, opened.snapshot.Owner, backup.When(opened.Time), describeSize(opened.snapshot))
+	text := fmt.Sprintf("backup %s of %s (%s, %s)", opened.snapshot.ID, opened.snapshot.Owner, backup.When(opened.Time), describeSize(opened.snapshot))
+	if opened.replays() {
+		text += " with its write-ahead log up to " + app.MomentText(opened.dataTime())
+	}
+	return text
 }
 
 // exclusionsClause returns a clause that lists what was excluded from the backup and what else it lacks, to append to a sentence about it. It returns ""
@@ -63,10 +70,10 @@ func (opened *openedBackup) pinBuild(want *plan.Request) {
 }
 
 // listBackups lists the backups, except those that are known to be incomplete. A damaged backup makes the full listing fail, so that the latest backup
-// can't be determined. In that case, listBackups still looks up the backup with the given id, unless id is Latest.
+// can't be determined. In that case, listBackups still looks up the backup with the given id, unless id is empty.
 func (j *Job) listBackups(ctx context.Context, id string) (catalog, error) {
 	all, err := j.agents.List(ctx)
-	if err != nil && id != Latest {
+	if err != nil && id != "" {
 		all, err = j.agents.List(ctx, id)
 	}
 	return slices.DeleteFunc(all, func(s backup.Snapshot) bool { return !s.Complete && !s.Unverified }), err
@@ -85,7 +92,7 @@ func (j *Job) localOrigin() string {
 func validationError(format string, args ...any) error { return inventory.Refusal(format, args...).Err }
 
 // openBackup reads the manifest of a backup, and adapts it to the group's current names.
-func (j *Job) openBackup(ctx context.Context, c catalog, s backup.Snapshot) (*openedBackup, error) {
+func (j *Job) openBackup(ctx context.Context, c catalog, s backup.Snapshot, choice backup.Choice) (*openedBackup, error) {
 	m, err := j.agents.Manifest(ctx, s)
 	if err != nil {
 		return nil, err
@@ -107,6 +114,8 @@ func (j *Job) openBackup(ctx context.Context, c catalog, s backup.Snapshot) (*op
 	restoredUpstreams := maps.Clone(a.Uses()) // keep only those with restore = true
 	maps.DeleteFunc(restoredUpstreams, func(_, name string) bool { return !a.Restore[name] })
 	opened := &openedBackup{Manifest: m.For(j.owner(), restoredUpstreams), snapshot: s, newest: c.ownedBy(s.Owner)[0]}
+	opened.stored, opened.choice = m, choice
+	opened.logBytes = choice.BytesToReplay(s, c.ownedBy(s.Owner))
 	others := c.ownedBy(s.Owner).where(func(other backup.Snapshot) bool { return other.Origin != s.Origin })
 	if len(others) > 0 && s.RecoveredAt.After(others[0].Time) {
 		opened.beforeRecovery = &others[0]

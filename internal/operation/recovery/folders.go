@@ -1,7 +1,6 @@
 package recovery
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -174,7 +173,7 @@ func (opened *openedBackup) folder(source string) *backup.Folder {
 
 // selectBackupForFolders chooses the backup for the folders when no volumes are restored. It ignores the existing volumes in that choice.
 func (j *Job) selectBackupForFolders(ctx context.Context, s groupState) (*openedBackup, error) {
-	c, err := j.listBackups(ctx, cmp.Or(j.Restore, Latest))
+	c, err := j.listBackups(ctx, choiceOf(j.Restore).ID)
 	if err != nil {
 		return nil, fmt.Errorf("%w\nTo start without a look at the repository, set backup.restore = %q", err, None)
 	}
@@ -186,7 +185,7 @@ func (j *Job) selectBackupForFolders(ctx context.Context, s groupState) (*opened
 		return nil, err
 	}
 
-	opened, err := j.openBackup(ctx, c, *chosen)
+	opened, err := j.openBackup(ctx, c, *chosen, s.choice())
 	// The images must fit the backup only if the group will start on the backup's data.
 	if err != nil || hasOwnData || !s.RequestsRestore() {
 		return opened, err

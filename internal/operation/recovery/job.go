@@ -28,9 +28,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// Special values of Policy.Restore. Any other value that is not empty is the ID of a backup.
+// Special values of Policy.Restore. Any other value that is not empty is a backup.Choice, such as the ID of a backup.
 const (
-	Latest = "latest"
+	Latest = backup.Latest
 	None   = "none"
 )
 
@@ -41,7 +41,7 @@ const anyNode = ""
 type Policy struct {
 	app.Backup
 	Project    string // the project of Backup.To, if the user has specified it
-	Restore    string // Latest, None, the ID of a backup, or empty
+	Restore    string // None, a backup.Choice, or empty
 	From       string // the owner whose backups are restored; empty for the group's own backups
 	DrillEvery time.Duration
 

@@ -20,22 +20,27 @@ import (
 // openReturnTarget opens the backup that restore_point names, and checks that the group can return to it. The rollout would detect such problems only
 // after the download.
 func (j *Job) openReturnTarget(ctx context.Context, id string) (*openedBackup, error) {
-	c, err := j.listBackups(ctx, id)
+	choice := choiceOf(id)
+	c, err := j.listFor(ctx, choice, j.owner())
 	if err != nil {
 		return nil, err
 	}
-	chosen, err := c.choose(id, j.localOrigin(), j.owner(), j.From)
+	chosen, err := c.choose(choice, j.Engine.Clock.Now(), j.localOrigin(), j.owner(), j.From)
 	if err != nil {
 		return nil, err
 	}
-	opened, err := j.openBackup(ctx, c, chosen)
+	opened, err := j.openBackup(ctx, c, chosen, choice)
 	if err != nil {
 		return nil, err
 	}
 
 	// The restore point will be named after the backup's short ID, so restore_point must spell the ID in exactly that way.
-	if id != opened.snapshot.ID {
-		return nil, validationError("set restore_point = %q for %s", app.BackupPoint(opened.snapshot.ID), opened)
+	if app.BackupPoint(id) != opened.pointName() {
+		wanted := opened.pointName()
+		if opened.replays() {
+			wanted = app.MomentText(opened.dataTime())
+		}
+		return nil, validationError("set restore_point = %q for %s", wanted, opened)
 	}
 	if err := j.checkReturn(opened); err != nil {
 		return nil, err
@@ -52,8 +57,9 @@ func (j *Job) openReturnTarget(ctx context.Context, id string) (*openedBackup, e
 func (j *Job) checkReturn(opened *openedBackup) error {
 	for _, want := range j.Wants {
 		saved, _ := opened.App(want.App.Name)
-		// For a clustered App whose versions are both known, the images may differ: checkVersions compares the versions instead.
-		comparesVersions := j.clusterSource != nil && saved.Version != "" && want.App.Version != ""
+		// If both versions are known, the images of a clustered App may differ: checkVersions compares the versions instead. The same goes for a moment,
+		// at which the App may already have had a later image than its backup.
+		comparesVersions := (j.clusterSource != nil || opened.replays()) && saved.Version != "" && want.App.Version != ""
 		if saved.Image != "" && len(want.ReplicaList()) > 0 && !want.HasImage(saved.Image) && !comparesVersions {
 			return validationError("%s has the data of %s, but %s has the image %q. Change that image too. `homelabops history %s %s` lists all edits",
 				opened, saved.Image, want.App.Name, want.App.Image, rollout.OwnerOf(j.Wants), want.RestorePoint)
@@ -96,8 +102,11 @@ func (j *Job) downloadRestorePoint(ctx context.Context, id string) error {
 
 // pointOf returns the description of a backup as a restore point, leaving the list of volumes empty. The point is joint: it covers all Apps at one moment.
 func (j *Job) pointOf(opened *openedBackup) restore.Point {
-	p := restore.Point{Name: app.BackupPoint(opened.snapshot.ID), Owner: j.owner(), Reason: restore.Backup, Time: opened.Time, IsJoint: true}
+	p := restore.Point{Name: opened.pointName(), Owner: j.owner(), Reason: restore.Backup, Time: opened.dataTime(), IsJoint: true}
 	for _, a := range opened.Apps {
+		if want := j.Wants[0].App; opened.replays() && a.Name == want.Name { // the configured image has replayed the log
+			a = backup.App{Name: a.Name, Version: want.Version, Image: want.Image}
+		}
 		p.Apps = append(p.Apps, restore.App{Name: a.Name, Version: a.Version, Image: a.Image, Digest: a.Digest, Upstream: a.Upstream != ""})
 	}
 	return p

@@ -20,6 +20,7 @@ import (
 // groupState classifies the group's existing volumes, and finds the configured volumes that are missing.
 func (j *Job) groupState() groupState {
 	s := groupState{Policy: j.Policy, owner: j.owner(), localOrigin: j.localOrigin(), isServing: j.isServing(), configuredVolumes: j.desiredVolumes()}
+	s.now = j.Engine.Clock.Now()
 	for _, v := range j.live.Volumes {
 		switch own := j.ownsVolume(v.Identity()); {
 		case own && j.Excludes(v.Config[app.KeyVolume]) && v.Config[app.KeyRestoring] == "":
@@ -54,7 +55,7 @@ func (j *Job) selectBackup(ctx context.Context, s groupState) (*openedBackup, er
 		return nil, err
 	}
 
-	c, err := j.listBackups(ctx, cmp.Or(j.Restore, Latest))
+	c, err := j.listFor(ctx, choiceOf(cmp.Or(j.Restore, Latest)), j.From) // only the original of a copy can still run
 	if err != nil {
 		return nil, fmt.Errorf("%w\nTo start without a look at the repository, set backup.restore = %q", err, None)
 	}
@@ -63,7 +64,7 @@ func (j *Job) selectBackup(ctx context.Context, s groupState) (*openedBackup, er
 		return nil, err
 	}
 
-	opened, err := j.openBackup(ctx, c, *chosen)
+	opened, err := j.openBackup(ctx, c, *chosen, s.choice())
 	if err != nil {
 		return nil, err
 	}
@@ -175,7 +176,7 @@ func (j *Job) restoreVolumes(ctx context.Context, s groupState, opened *openedBa
 		case j.Excludes(v.Config[app.KeyVolume]) && !hasMatch(s.configuredVolumes, v):
 			delete(volumes, v.Folder)
 		case j.isOwnerConfigured(v.Identity): // don't tag the volume of a removed service, because Finish would never clear that tag
-			volumes[v.Folder].Config[app.KeyRestoring] = opened.snapshot.ID
+			volumes[v.Folder].Config[app.KeyRestoring] = opened.restoringTag()
 		}
 	}
 
@@ -190,7 +191,7 @@ func (j *Job) restoreVolumes(ctx context.Context, s groupState, opened *openedBa
 		j.warnings = append(j.warnings, p.Warning())
 	}
 	j.restoredBackup = opened
-	return j.tagVolumes(ctx, opened.snapshot.ID)
+	return j.tagVolumes(ctx, opened.restoringTag())
 }
 
 // restoreUpstreams replaces the initial data of newly created upstreams with their data from the backup. Their own applies could not do that, because

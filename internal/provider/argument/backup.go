@@ -15,6 +15,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation/recovery"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
 // This file defines and reads the argument "backup" of a workload, and defines two related computed attributes. A drill is a trial restore of the latest
@@ -36,10 +37,7 @@ type backupModel struct {
 	PinImages     types.Bool   `tfsdk:"pin_images"`
 }
 
-var (
-	restorePattern = regexp.MustCompile(`^(` + recovery.Latest + `|` + recovery.None + `|[0-9a-f]{8,64})$`)
-	idPattern      = regexp.MustCompile(`^[0-9a-f]{8,64}$`)
-)
+var idPattern = regexp.MustCompile(`^[0-9a-f]{8,64}$`)
 
 // BackupAttribute returns the schema of the argument "backup".
 func BackupAttribute() schema.Attribute {
@@ -51,8 +49,8 @@ func BackupAttribute() schema.Attribute {
 		Attributes: map[string]schema.Attribute{
 			"to": schema.StringAttribute{Required: true, MarkdownDescription: "`id` of a `homelabops_backup`."},
 			"restore": schema.StringAttribute{
-				Optional: true, MarkdownDescription: "What to start with if the volumes don't exist: `latest`, the ID of a backup, or `none`.",
-				Validators: []validator.String{stringvalidator.RegexMatches(restorePattern, `must be "latest", "none" or the ID of a backup`)},
+				Optional: true, MarkdownDescription: "What to start with if the volumes don't exist: `latest`, the ID of a backup, or `none`. " +
+					"The type `postgres` also takes a [moment](../guides/point-in-time.md), such as `" + app.MomentExample + "`.",
 			},
 			"from": schema.StringAttribute{Optional: true, MarkdownDescription: "Name whose backups are restored. Defaults to `name`."},
 			"max_pause": schema.StringAttribute{
@@ -110,6 +108,13 @@ func (r *Reader) Backup(ctx context.Context, object types.Object) (p recovery.Po
 	}
 	if IsSet(m.To) && app.CheckName(p.To) != nil {
 		r.Refuse(at.AtName("to"), "Invalid backup", "%s is not the id of a homelabops_backup.", m.To)
+	}
+	if _, err := backup.ParseChoice(p.Restore); IsSet(m.Restore) && p.Restore != recovery.None && err != nil {
+		text := `it must be "latest", "none" or the ID of a backup. The type postgres also takes a moment`
+		if app.IsMoment(p.Restore) {
+			text = err.Error()
+		}
+		r.Refuse(at.AtName("restore"), "Invalid backup", "%s.", text)
 	}
 	if IsSet(m.From) && (app.CheckName(p.From) != nil || m.Restore.IsNull()) {
 		r.Refuse(at.AtName("from"), "Invalid backup", "from needs the name of a stack, an App or an instance, and the argument restore.")

@@ -43,7 +43,7 @@ func (p Protection) backupPolicy() recovery.Policy {
 // wait while a backup freezes the instances.
 func (p Protection) ExtendTimeouts(l TimeLimits, restorePoint types.String) TimeLimits {
 	policy := p.backupPolicy()
-	restorePointIsBackup := app.BackupID(restorePoint.ValueString()) != ""
+	restorePointIsBackup := app.BackupID(app.PointName(restorePoint.ValueString())) != ""
 	l.MayCopyData = l.MayCopyData || policy.RequestsRestore() || policy.DrillEvery > 0 || restorePointIsBackup
 	l.BackupPause = policy.MaxPause
 	return l
@@ -116,13 +116,14 @@ func (r *Base) RefreshProtection(ctx context.Context, name string, p *Protection
 			drill = recovery.Waiting
 		}
 		p.Drill, warnings = outcome.Text(drill), agents.Warnings(name, engine.Clock.Now())
+		warnings.Add(agents.LogWarnings(name, r.instancesOf(project, name), engine.Clock.Now())...)
 
 		for _, other := range policy.AlsoTo { // the additional repositories, which are never drilled
 			more, err := backup.AgentsIn(project, engine.PointStore(), other)
 			if err != nil {
 				return diag.Diagnostics{r.Connection.Diagnose(ctx, fmt.Sprintf("read the backups of %s %q", r.noun, name), err)}
 			}
-			for _, w := range more.Warnings(name, engine.Clock.Now()) {
+			for _, w := range append(more.Warnings(name, engine.Clock.Now()), more.LogWarnings(name, r.instancesOf(project, name), engine.Clock.Now())...) {
 				warnings = append(warnings, app.Warningf(backup.FurtherTitle, "to %q: %s", other, w.Text))
 			}
 		}

@@ -51,7 +51,7 @@ func (d *Draft) Read(ctx context.Context, c *Common, taken map[string]string) {
 	a.Image, a.Version = d.Image(c.Image, c.Version)
 	w.FollowTag, d.tags.Retry = d.Bool("follow_tag", c.FollowTag, false), d.Text("follow_tag_retry", c.FollowTagRetry)
 	d.tags.MinAge = d.MinAge(c.MinAge, "follow_tag", c.FollowTag)
-	w.RestorePoint = d.Text("restore_point", c.RestorePoint)
+	w.RestorePoint = d.restorePoint(c)
 	a.Description = d.Text("description", c.Description)
 	a.Network = d.Text("network", c.Network)
 	a.StoragePool = d.Text("storage_pool", c.StoragePool)

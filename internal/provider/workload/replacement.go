@@ -51,7 +51,7 @@ func predecessorOf(observed inventory.App) predecessor {
 	}
 	return predecessor{
 		appType: i.Tags.Type, isVM: i.VM,
-		image: argument.PackedText(observed.Arguments(), "image"), restorePoint: argument.PackedText(observed.Arguments(), "restore_point"),
+		image: argument.PackedText(observed.Arguments(), "image"), restorePoint: app.PointName(argument.PackedText(observed.Arguments(), "restore_point")),
 	}
 }
 

@@ -6,15 +6,30 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
 func restorePointAttribute() schema.Attribute {
 	return schema.StringAttribute{
 		Optional: true,
 		MarkdownDescription: "[Restore point](../guides/apps.md#return-to-an-earlier-version) to return to, together with its `image`. " +
-			"`backup.<ID>` is a backup. It acts once, when you set or change it on an existing resource.",
+			"`backup.<ID>` is a backup, and the type `postgres` also takes a [moment](../guides/point-in-time.md). " +
+			"It acts once, when you set or change it on an existing resource.",
 		Validators: NotEmpty,
 	}
+}
+
+// restorePoint reads the argument restore_point, and returns the name of the restore point that it stands for.
+func (d *Draft) restorePoint(c *Common) string {
+	text := d.Text("restore_point", c.RestorePoint)
+	if !app.IsMoment(text) {
+		return text
+	}
+	if _, err := app.ParseMoment(text); err != nil {
+		d.Refuse(path.Root("restore_point"), "Invalid moment", "%s.", err)
+	}
+	return app.PointName(text)
 }
 
 // warnOfIneffectiveRestorePoint warns if the user sets restore_point on a workload that is being created or was just imported. In both cases the value is

@@ -195,6 +195,12 @@ func (a Agent) Run(ctx context.Context, arguments ...string) ([]byte, error) {
 	return output.Bytes(), nil
 }
 
+// Fill restores folders of a backup into the volumes that are mounted under the same names below target. It returns a list of the metadata that could not
+// be restored, also together with a DamageError.
+func (a Agent) Fill(ctx context.Context, s Snapshot, target string, folders []string) (omitted []byte, err error) {
+	return a.Run(ctx, append([]string{"fill", s.ID, s.Owner, target}, folders...)...)
+}
+
 // NotItsOwner is the prefix of the error that `backup now` prints if the owner's data is on another node. Agents of all releases use this text.
 const NotItsOwner = "this agent doesn't back up"
 

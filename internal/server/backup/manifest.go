@@ -189,6 +189,10 @@ type Snapshot struct {
 	Manual   bool              `json:"manual,omitempty"` // created by `backup now`
 	Failed   bool              `json:"failed,omitempty"` // the agent tagged it as failed, because restic could not read all files
 
+	// StartsLog is set if the agent has made the backup unasked, because the write-ahead log had none to be replayed on. Manual is set too.
+	StartsLog bool `json:"starts_log,omitempty"`
+	// Log is zero unless the backup is of a PostgreSQL App, and newer than release 025ea623.
+	Log Replayable `json:"log,omitzero"`
 	// Lacks names what the backup lacks although the user hasn't excluded it: undecided places (see Place), and tablespaces.
 	Lacks []string `json:"lacks,omitempty"`
 	// RecoveredAt is when the server that made this backup last restored the owner from a backup. It is zero if that never happened.

@@ -21,6 +21,7 @@ const (
 	drillPrefix    = "user.backup-drill."
 	taskPrefix     = "user.backup-task."
 	recoveryPrefix = "user.backup-recovery."
+	logPrefix      = "user.backup-wal."
 )
 
 // WholeRun is the pseudo-owner whose Status covers the work that concerns all owners: pruning, the schedule, and the request to the user's ping URL.
@@ -53,6 +54,8 @@ type Status struct {
 
 	Lacks       []string `json:"lacks,omitempty"`       // the undecided places at the latest successful backup; see Place
 	Tablespaces []string `json:"tablespaces,omitempty"` // the folders outside that backup in which PostgreSQL has data
+
+	Log LogStatus `json:"log,omitzero"`
 }
 
 // Mounts describes the file systems in a folder. The keys are their paths below the folder, with "/" for the folder itself, and the values say what

@@ -18,6 +18,9 @@ const (
 	CheckTitle      = "Backup check failed"
 	LossTitle       = "Backup has lost most of its data"
 	TablespaceTitle = "Backup lacks a part of a database"
+	LogBehindTitle  = "Backup lacks recent writes"
+	LogGapTitle     = "Write-ahead log has a gap"
+	LogSurplusTitle = "Repository has too many snapshots"
 )
 
 // When formats a time for a message.

@@ -147,6 +147,20 @@ func (f Finder) Get(ctx context.Context, req Need) (Image, app.Warnings, error) 
 	return s.image, warnings, nil
 }
 
+// Find is like Get for a temporary container, which runs none of the App's commands. It doesn't check whether the image fits the App.
+func (f Finder) Find(ctx context.Context, req Need) (Image, error) {
+	req.Plan = plan.Plan{Tasks: []plan.Task{{Action: plan.Create}}} // a lookup reads the registry only for a plan that creates instances
+	s, err := f.newLookup(ctx, req)
+	if err != nil {
+		return Image{}, err
+	}
+	found, err := s.find(ctx)
+	if err != nil {
+		return Image{}, err
+	}
+	return Image{Fingerprint: found.Fingerprint, IsOCI: found.Properties["type"] == "oci"}, nil
+}
+
 // errDeleted means that the update or destroy of another App deleted the image, because no instance was using it yet.
 var errDeleted = errors.New("it was deleted right after its download")
 

@@ -31,6 +31,10 @@ func SandboxNetwork(project, owner string) network.Network {
 	return network.Network{Project: cmp.Or(project, "default"), Owner: SandboxName(owner), Bridge: network.Bridge{Generation: 1}}
 }
 
+// OpenedOwner returns the owner of the temporary database that `homelabops open` starts for an App. It has a lock of its own, so that the App can be
+// updated and backed up meanwhile.
+func OpenedOwner(appName string) string { return appName + "/open" }
+
 // ToolboxName returns the name of an owner's helper container; see Toolbox.
 func ToolboxName(owner string) string { return "homelab-ops-toolbox-" + owner }
 

@@ -67,8 +67,8 @@ func (s *Store) FillAll(ctx context.Context, all []Partial, fill func() error) (
 	}()
 
 	for _, p := range all {
-		if err := s.createPartial(ctx, p); err != nil {
-			return fmt.Errorf("could not create volume %s in %s: %w", p.FinalName, p.Location, err)
+		if err := s.CreatePartial(ctx, p); err != nil {
+			return err
 		}
 	}
 	if err := fill(); err != nil {
@@ -113,7 +113,30 @@ func (s *Store) CanResume(ctx context.Context, p Partial) (bool, error) {
 	return have.Description == p.description(), nil
 }
 
-// createPartial creates the volume under its temporary name, unless it can be resumed. It leaves out the tags, so that no App finds the volume yet.
+// EndDownload detaches a volume that is being filled, before another program changes its files. A later FillAll doesn't resume it, because a download
+// would not undo those changes.
+func (s *Store) EndDownload(ctx context.Context, p Partial) error {
+	if _, err := s.detachFromAll(ctx, p.Location, p.Name()); err != nil {
+		return err
+	}
+	have, etag, err := s.at(p.Location).GetStoragePoolVolume(ctx, p.Pool, p.Name())
+	if err != nil {
+		return err
+	}
+	p.Source = ""
+	put := have.Put()
+	put.Description = p.description()
+	return s.at(p.Location).UpdateStoragePoolVolume(ctx, p.Pool, p.Name(), put, etag)
+}
+
+// CreatePartial creates the volume under its temporary name, unless it can be resumed. It leaves out the tags, so that no App finds the volume yet.
+func (s *Store) CreatePartial(ctx context.Context, p Partial) error {
+	if err := s.createPartial(ctx, p); err != nil {
+		return fmt.Errorf("could not create volume %s in %s: %w", p.FinalName, p.Location, err)
+	}
+	return nil
+}
+
 func (s *Store) createPartial(ctx context.Context, p Partial) error {
 	switch canResume, err := s.CanResume(ctx, p); {
 	case err != nil:

@@ -140,7 +140,7 @@ type endingClock struct {
 
 // Sleep implements retry.Clock.
 func (c endingClock) Sleep(ctx context.Context, d time.Duration) error {
-	if d == backups.ThawInterval { // block the agent's thaw loop, which would otherwise advance the shared clock too
+	if d == backups.ThawInterval || d == backups.LogInterval { // block the agent's other loops, which would otherwise advance the shared clock too
 		<-ctx.Done()
 	}
 	if c.Now().After(c.end) {

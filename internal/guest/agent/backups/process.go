@@ -59,6 +59,7 @@ type Process struct {
 	leases       *lease.Leases  // the locks on the Incus server, which an apply takes too
 	maxWait      time.Duration  // how long to wait for a lock, or for a repository that returns errors; depends on the command
 	isManual     bool           // the command is `backup now`, rather than a scheduled run
+	startsLog    bool           // the backup is made because the write-ahead log needs one
 
 	acceptsFolders bool            // the flag -accept-folders; see usage
 	acceptsLoss    bool            // the flag -accept-loss
@@ -125,6 +126,10 @@ func (p *Process) Command(ctx context.Context, args []string, output io.Writer) 
 		})
 	case name == "fill" && len(arguments) > 3: // fill ID OWNER TARGET FOLDER...
 		return p.fillVolumes(ctx, arguments[0], arguments[1], arguments[2], arguments[3:], output)
+	case name == "upload-log" && len(arguments) == 1: // upload-log OWNER
+		return p.uploadLogNow(ctx, arguments[0])
+	case name == "fetch-log" && len(arguments) == 3: // fetch-log CHOICE RESTORED TARGET
+		return p.fetchLog(ctx, arguments[0], arguments[1], arguments[2], output)
 	case len(arguments) == 1 && slices.Contains([]string{"vacant", "compare", "fetch", "publish"}, name): // the steps of restoring a folder
 		return p.transfer(ctx, name, arguments[0], output)
 	}

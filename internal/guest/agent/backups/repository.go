@@ -44,17 +44,24 @@ func (p *Process) open(ctx context.Context) error {
 
 // listBackups returns the backups with the given IDs, or all backups if no ID is given, newest first.
 func (p *Process) listBackups(ctx context.Context, ids ...string) ([]backup.Snapshot, error) {
+	all, _, err := p.listRepository(ctx, ids...)
+	return all, err
+}
+
+// listRepository is like listBackups, and also returns the write-ahead logs.
+func (p *Process) listRepository(ctx context.Context, ids ...string) ([]backup.Snapshot, catalogs, error) {
 	text, err := p.restic(ctx, append([]string{"snapshots", "--json", "--no-lock"}, ids...)...)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	return parseSnapshots(text)
 }
 
-// prune applies the retention policy to the backups of the given owners, and returns how many backups it deleted. options are passed to `restic
-// prune`.
+// prune applies the retention policy to the backups of the given owners, deletes the write-ahead log that they no longer need, and returns how many
+// snapshots it deleted. options are passed to `restic prune`.
 func (p *Process) prune(ctx context.Context, owners []string, options ...string) (deleted int, err error) {
-	if len(p.Settings.Keep) == 0 || len(owners) == 0 {
+	hasPolicy := len(p.Settings.Keep) > 0
+	if len(owners) == 0 || p.startsLog || (!hasPolicy && len(p.Machine.List(logFolder)) == 0) {
 		return 0, nil
 	}
 
@@ -80,15 +87,18 @@ func (p *Process) prune(ctx context.Context, owners []string, options ...string)
 	if errors.Is(err, ErrInUse) { // a check is reading the packs, so the next run prunes
 		return 0, nil
 	}
+	if !hasPolicy { // only the write-ahead log was pruned, which an append-only repository refuses
+		return deleted, nil
+	}
 	if err != nil {
 		return 0, fmt.Errorf("old backups could not be deleted. If the repository is append-only, remove keep. %w", err)
 	}
 	return deleted, nil
 }
 
-// forget runs `restic forget` for the expired backups of the given owners, and returns their number.
+// forget runs `restic forget` for the expired snapshots of the given owners, and returns their number.
 func (p *Process) forget(ctx context.Context, self backup.Agent, owners []string) (int, error) {
-	all, err := p.listBackups(ctx)
+	all, logs, err := p.listRepository(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -97,13 +107,21 @@ func (p *Process) forget(ctx context.Context, self backup.Agent, owners []string
 	for _, owner := range owners {
 		r := retention{keep: p.Settings.Keep, owner: owner, origin: p.Settings.Origin(), failedIDs: self.Statuses()[owner].Failed}
 		ids = append(ids, r.expiredIDs(all, p.Clock.Now())...)
+		ids = append(ids, logs[logSource{owner, r.origin}].Needless(p.Clock.Now())...)
 	}
-	for batch := range slices.Chunk(ids, idsPerCommand) {
-		if _, err := p.restic(ctx, append([]string{"forget", "--quiet"}, batch...)...); err != nil {
-			return 0, err
-		}
+	if err := p.forgetSnapshots(ctx, ids); err != nil {
+		return 0, err
 	}
 	return len(ids), nil
+}
+
+func (p *Process) forgetSnapshots(ctx context.Context, ids []string) error {
+	for batch := range slices.Chunk(ids, idsPerCommand) {
+		if _, err := p.restic(ctx, append([]string{"forget", "--quiet"}, batch...)...); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // idsPerCommand keeps restic's command line within Linux's size limit.

@@ -13,6 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/pgwal"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
@@ -32,6 +33,7 @@ type workload struct {
 	agentNode string           // the node whose agent is responsible for the backup
 	maxPause  time.Duration    // how long the instances may be frozen
 	services  []incus.Instance // the instances of a stack
+	hasLog    bool             // it is a PostgreSQL App, whose write-ahead log is uploaded between backups
 
 	// These fields are set only for a database cluster.
 	sourceSpec *app.Source   // how to recognize a member from which the backup can be taken, and which volume has its data
@@ -69,6 +71,7 @@ func (p *Process) workloadsOf(self backup.Agent, project inventory.Project) map[
 		}
 
 		w.Scope = tag.Scope
+		w.hasLog = pgwal.IsArchived(raw)
 		w.maxPause = tag.MaxPause
 		if w.owner == "" { // an App, rather than a service of a stack
 			w.owner = raw.Config[app.KeyApp]

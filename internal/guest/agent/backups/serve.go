@@ -38,6 +38,11 @@ func (p *Process) Start(ctx context.Context) error {
 		}
 	}
 
+	// A power cut may have damaged the write-ahead log that waits on the agent's disk.
+	if err := p.Machine.RemoveAll(logFolder); err != nil {
+		return err
+	}
+
 	// Always clean up after a start, because a power cut may have lost the marker file.
 	return p.Machine.Write(needsCleanupFile, nil)
 }
@@ -50,6 +55,12 @@ func (p *Process) Serve(ctx context.Context) error {
 	}
 
 	go p.watchFreezes(ctx)
+	needsBackup := make(chan string, 16)
+	logs := *p // a copy, because a run changes the process
+	logs.restoreStore = new(*p.restoreStore)
+	logs.restoreStore.Volumes = new(*p.restoreStore.Volumes)
+	go logs.watchLogs(ctx, needsBackup)
+
 	schedule := &scheduler{Process: p, cronSchedule: times}
 	defer schedule.checks.Wait()
 	for lastLogged := ""; p.Clock.Sleep(ctx, time.Second) == nil; { // once a second, until ctx ends
@@ -58,6 +69,8 @@ func (p *Process) Serve(ctx context.Context) error {
 			err = schedule.runDueStep(ctx)
 		case schedule.standby.isDue(): // the last run left database clusters to the agents of other nodes, and their backups are still awaited
 			err = schedule.standby.checkClusters(ctx)
+		case len(needsBackup) > 0:
+			err = p.backUpForLog(ctx, <-needsBackup)
 		case p.Machine.Exists(needsCleanupFile): // only clean up
 			err = p.runAfterCleanup(ctx, func() error { return nil })
 		}

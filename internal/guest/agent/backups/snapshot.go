@@ -40,6 +40,9 @@ func (p *Process) tagsOf(m backup.Manifest, files string) []string {
 	if p.isManual {
 		tags = append(tags, manualTag)
 	}
+	if p.startsLog {
+		tags = append(tags, startsLogTag)
+	}
 	for _, a := range m.Apps {
 		if a.Version != "" {
 			tags = append(tags, a.Name+versionTag+strings.ReplaceAll(a.Version, ",", "_")) // restic splits tags at commas
@@ -67,11 +70,16 @@ type resticSnapshot struct {
 	} `json:"summary"`
 }
 
-// parseSnapshots converts the output of `restic snapshots --json` into backups, newest first. It skips snapshots that no agent created.
-func parseSnapshots(text []byte) (all []backup.Snapshot, err error) {
+func (r resticSnapshot) filesRead() int {
+	return r.Summary.New + r.Summary.Changed + r.Summary.Unmodified
+}
+
+// parseSnapshots converts the output of `restic snapshots --json` into backups, newest first, and into the catalogs of the write-ahead logs. It skips
+// snapshots that no agent created.
+func parseSnapshots(text []byte) (all []backup.Snapshot, logs catalogs, err error) {
 	var entries []resticSnapshot
 	if err := json.Unmarshal(text, &entries); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	for n, entry := range entries {
 		if moment := entry.tagTime(momentTag); !moment.IsZero() && moment.Before(entry.Time) { // otherwise the user has set an earlier time with restic
@@ -101,7 +109,8 @@ func parseSnapshots(text []byte) (all []backup.Snapshot, err error) {
 			all[n].LastBeforeLoss = backupBeforeLoss(s, baselines[n], all)
 		}
 	}
-	return all, nil
+	logs = catalogsOf(entries, all)
+	return logs.withReaches(all), logs, nil
 }
 
 // rank orders snapshots that have the same time, best first. Such duplicates arise from `restic repair` and `restic rewrite` without --forget, which
@@ -151,6 +160,7 @@ func (r resticSnapshot) toSnapshot(failed bool) backup.Snapshot {
 	s := backup.Snapshot{
 		ID: r.ID, Owner: r.owner(), Time: r.Time, Size: r.Summary.Size, Added: r.Summary.Added, Versions: map[string]string{},
 		Manual: slices.Contains(r.Tags, manualTag), Failed: failed, RecoveredAt: r.tagTime(recoveredTag),
+		StartsLog: slices.Contains(r.Tags, startsLogTag), Log: decodeTag[backup.Replayable](r, replayableTag),
 	}
 	// If the user has changed the host name or removed our tag, the backup gets no origin, and so the retention policy never deletes it.
 	if s.Owner == r.Hostname && slices.Contains(r.Tags, ourTag) {
@@ -158,7 +168,7 @@ func (r resticSnapshot) toSnapshot(failed bool) backup.Snapshot {
 	}
 	s.Logs, _ = strconv.ParseInt(r.tagValue(logsTag), 10, 64) // 0 without the tag
 
-	read := r.Summary.New + r.Summary.Changed + r.Summary.Unmodified
+	read := r.filesRead()
 	files, err := strconv.Atoi(r.tagValue(filesTag))
 	if r.tagValue(filesTag) == unknownCount {
 		files, err = read, nil

@@ -15,6 +15,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/pgwal"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
@@ -49,7 +50,7 @@ func (e remoteSourceError) Error() string { return "its source is on the node of
 // on that agent's node.
 func clusterOf(self backup.Agent, project inventory.Project, raw incus.Instance) workload {
 	tag, name := app.BackupOf(raw.Config), raw.Config[app.KeyApp]
-	w := workload{Scope: tag.Scope, owner: name, apps: []string{name}, sourceSpec: tag.Source, agentNode: raw.Location}
+	w := workload{Scope: tag.Scope, owner: name, apps: []string{name}, sourceSpec: tag.Source, agentNode: raw.Location, hasLog: pgwal.IsArchived(raw)}
 	agents, _ := backup.AgentsIn(project, nil, self.Settings.Name) // findSource makes the same call, and reports the error
 	w.lastStatus = agents.Statuses()[name]
 	if slices.ContainsFunc(project.OfApp(name), func(member incus.Instance) bool { return member.Location == self.Location }) {

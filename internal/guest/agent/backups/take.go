@@ -37,6 +37,7 @@ type backupJob struct {
 	manifest backup.Manifest
 	clones   map[string]volume.Partial // keyed by the name of the volume's folder in the backup
 	pause    time.Duration             // how long the instances were frozen
+	clonedAt time.Time                 // a time at which the snapshots had been taken
 	places   []backup.Place            // where the instances can write, besides the managed volumes
 	layouts  []backup.Layout           // of all instances, including those of upstreams
 }
@@ -200,6 +201,7 @@ func (j *backupJob) cloneMoment(ctx context.Context, m restore.Moment) (time.Dur
 		j.clones[j.manifest.Volumes[at].Folder] = clone
 		return incus.StorageVolume{Name: clone.Name(), Description: "volume " + v.Name + " during a backup", Config: clone.Config}
 	})
+	j.clonedAt = j.Clock.Now()
 	if errors.Is(err, instance.ErrPauseTooLong) {
 		return pause, fmt.Errorf("%w. Increase backup.max_pause, or use a pool with instant snapshots", err)
 	}

@@ -70,7 +70,7 @@ func (j *backupJob) upload(ctx context.Context, status *backup.Status) (err erro
 	u.status.SavedItems = u.manifest.Items()
 	u.status.Tablespaces = linksOutside(u.manifest, j.layouts, u.databaseLinks)
 
-	savedID, err := u.runRestic(ctx)
+	savedID, err := u.runRestic(ctx, u.replayableTags(j.clonedAt))
 	switch {
 	case err == nil:
 		u.recordLoss(ctx, savedID) // notes in the status whether the backup has lost most of its data
@@ -244,7 +244,7 @@ func (u *uploadJob) fileCountIsExact() bool {
 
 // runRestic writes the manifest, runs `restic backup`, and returns the ID of the new snapshot. It can return an ID along with an error, because restic also
 // saves a snapshot if it could not read some files.
-func (u *uploadJob) runRestic(ctx context.Context) (savedID string, err error) {
+func (u *uploadJob) runRestic(ctx context.Context, moreTags []string) (savedID string, err error) {
 	text, err := json.MarshalIndent(u.manifest, "", "  ")
 	if err = errors.Join(err, u.Machine.Write(path.Join(u.folder, backup.ManifestFile), text)); err != nil {
 		return "", err
@@ -268,7 +268,7 @@ func (u *uploadJob) runRestic(ctx context.Context) (savedID string, err error) {
 		files = fmt.Sprint(u.fileCount + 1) // plus one for the manifest
 	}
 	earlier, err := u.listBackups(ctx)
-	for _, tag := range slices.Concat(u.tagsOf(u.manifest, files), u.baselineTags(earlier, err), u.recoveryTags(earlier), u.lackTags()) {
+	for _, tag := range slices.Concat(u.tagsOf(u.manifest, files), u.baselineTags(earlier, err), u.recoveryTags(earlier), u.lackTags(), moreTags) {
 		arguments = append(arguments, "--tag", tag)
 	}
 	// Record the size of a database's write-ahead logs, so that the detection of data loss can leave them out.

@@ -28,6 +28,12 @@ func (m *Monitor) checkBackups(p project, result pollResult) {
 				continue
 			}
 
+			// This also counts while a member's node is offline, because the agent of the new primary has to go on.
+			for _, w := range agents.LogWarnings(owner, p.OfApp(owner), m.Clock.Now()) {
+				text := fmt.Sprintf("backup %s of %s %s. `terraform plan` tells more", name, owner, w.Brief)
+				result.alerts[fmt.Sprintf("%s: %s of %s", w.Title, name, owner)] = Alert{Kind: kindBackup, Text: text, Scopes: scopes, grace: backupGrace}
+			}
+
 			warnings := agents.Warnings(owner, m.Clock.Now())
 			if len(warnings) == 0 || p.mayBeOnOfflineNode(owner) {
 				continue

@@ -19,6 +19,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/logs"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/pgwal"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/redundancy"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
@@ -50,6 +51,10 @@ type Row struct {
 	Ports       []string  `json:"ports"`
 	HasBackup   bool      `json:"has_backup"`
 	LastBackup  time.Time `json:"last_backup,omitzero"`
+	// For PostgreSQL, the repository has all writes up to BackedUpUntil, of which NewestWrite is the last.
+	BackedUpUntil time.Time `json:"backed_up_until,omitzero"`
+	NewestWrite   time.Time `json:"newest_write,omitzero"`
+	LogNote       string    `json:"log_note,omitempty"` // why the repository has no such writes
 }
 
 // Inspect returns the current status of a project. If apps is not empty, it covers only the owners of those Apps, and also probes their web pages.
@@ -220,7 +225,17 @@ func (p project) ownerRow(owner string) Row {
 	}
 	// The error is about a backup agent from a later release of the provider. Such an agent counts as missing.
 	agents, _ := backup.AgentsIn(p.Project, nil, names[0])
-	return Row{Name: owner, HasBackup: true, LastBackup: agents.Statuses()[owner].LastSuccess}
+	row := Row{Name: owner, HasBackup: true, LastBackup: agents.Statuses()[owner].LastSuccess}
+	switch s := agents.LogStatus(owner); {
+	case !slices.ContainsFunc(p.OfApp(owner), pgwal.IsArchived):
+	case s.Log.Off != "":
+		row.LogNote = "it can return only to whole backups, because " + s.Log.Off
+	case !s.Log.NeedsBackupSince.IsZero():
+		row.LogNote = "its write-ahead log has begun anew at " + backup.When(s.Log.NeedsBackupSince) + ", and waits for a backup"
+	default:
+		row.BackedUpUntil, row.NewestWrite = s.LastSuccess, s.Log.NewestWrite
+	}
+	return row
 }
 
 // withInstance returns a copy of r with the fields that describe the instance i.
@@ -235,6 +250,19 @@ func (r Row) withInstance(i *inventory.Instance) Row {
 		r.Ports = append(r.Ports, port.String())
 	}
 	return r
+}
+
+// LogText says how recent the writes in the repository are. It returns "" for an App without a write-ahead log.
+func (r Row) LogText(now time.Time) string {
+	if r.BackedUpUntil.IsZero() {
+		return r.LogNote
+	}
+	age := func(at time.Time) string { return retry.Text(max(now.Sub(at), time.Second).Round(time.Second)) }
+	text := "the repository has all writes until " + age(r.BackedUpUntil) + " ago"
+	if !r.NewestWrite.IsZero() {
+		text += ", and the newest of them is " + age(r.NewestWrite) + " old"
+	}
+	return text
 }
 
 // BackupText formats LastBackup for a table.

@@ -21,10 +21,9 @@ const (
 	fallbackSlotLimitMiB = 4096
 )
 
-// slotLimit returns the provider's default for slotLimitSetting, which is a quarter of the data volume's size.
-func slotLimit(a renderer.App) string {
-	data, _ := a.VolumeAt(a.Params.String("data_path"))
-	size, err := humanize.ParseBytes(data.Size)
+// SlotLimit returns the provider's default for max_slot_wal_keep_size, which is a quarter of the data volume's size.
+func SlotLimit(volumeSize string) string {
+	size, err := humanize.ParseBytes(volumeSize)
 	if err != nil || size == 0 {
 		return fmt.Sprintf("%dMB", fallbackSlotLimitMiB)
 	}
@@ -55,7 +54,8 @@ func addSlotLimit(ctx context.Context, a renderer.App, p patroni) error {
 	if parameters[slotLimitSetting] != nil {
 		return nil
 	}
-	return p.change(ctx, object{"postgresql": object{"parameters": object{slotLimitSetting: slotLimit(a)}}})
+	data, _ := a.VolumeAt(a.Params.String("data_path"))
+	return p.change(ctx, object{"postgresql": object{"parameters": object{slotLimitSetting: SlotLimit(data.Size)}}})
 }
 
 // slotsQuery prints the limit in MiB (-1 for none), followed by a line for each slot with its name and the bytes of WAL that it retains.
@@ -85,7 +85,8 @@ func inspectSlots(ctx context.Context, a renderer.App, primary inside) (risks ma
 	for line := range strings.Lines(slots) {
 		var name string
 		var kept int64
-		if _, err := fmt.Sscan(line, &name, &kept); err == nil && kept > limit*humanize.MiByte/2 {
+		isOfBackup := strings.HasPrefix(line, BackupSlotPrefix) // the status of the backup reports it
+		if _, err := fmt.Sscan(line, &name, &kept); err == nil && !isOfBackup && kept > limit*humanize.MiByte/2 {
 			risks["slot "+name] = fmt.Sprintf("WAL piles up in %s behind the replication slot %s. It keeps %s, because its standby or "+
 				"subscriber is slow or gone", primary.instance, name, humanize.IBytes(uint64(kept)))
 		}
