@@ -129,9 +129,7 @@ func (s server) containerFor(ctx context.Context, name string, choice backup.Cho
 
 // chooseBackup returns the backup for a choice, and the estimated size of the write-ahead log that is replayed on it.
 func (s server) chooseBackup(ctx context.Context, backups files.Backups, choice backup.Choice) (backup.Snapshot, uint64, error) {
-	if choice.NeedsLog() {
-		_ = backups.UploadLog(ctx, s.Engine.Clock, choice.Moment) // without it, a recent moment is refused
-	}
+	_ = backups.UploadLog(ctx, s.Engine.Clock, choice.Moment) // without it, a recent moment is refused
 	chosen, err := backups.Choose(choice, s.Engine.Clock.Now())
 	all, _ := backups.List()
 	return chosen, choice.BytesToReplay(chosen, all), err

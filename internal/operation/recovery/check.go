@@ -54,8 +54,8 @@ func (j *Job) Check(ctx context.Context) ([]inventory.Problem, error) {
 func (j *Job) previewRestore(ctx context.Context) []inventory.Problem {
 	s := j.groupState()
 	all, err := j.previewVolumeRestore(ctx, s)
-	if errors.Is(err, errIncompatibleDatabase) || errors.Is(err, backup.ErrNoMoment) {
-		return []inventory.Problem{{Err: err}}
+	if lacksMoment := errors.Is(err, backup.ErrNoMoment); lacksMoment || errors.Is(err, errIncompatibleDatabase) {
+		return []inventory.Problem{{Err: err, OfReturn: lacksMoment}}
 	}
 	if err != nil {
 		return []inventory.Problem{{WarningTitle: "Update will fail", Err: err}}

@@ -58,12 +58,11 @@ func (opened *openedBackup) dataTime() time.Time {
 	return opened.Time
 }
 
-// listFor is like listBackups, and first has an owner upload its newest WAL if the choice may need it.
+// listFor is like listBackups, and first has an owner upload its newest WAL. Even if the choice doesn't need that WAL, the user may want a
+// later moment afterwards.
 func (j *Job) listFor(ctx context.Context, choice backup.Choice, owner string) (catalog, error) {
-	if choice.NeedsLog() {
-		if err := j.agents.UploadLog(ctx, j.Engine.Clock, owner, choice.Moment); err != nil {
-			j.Engine.Instances().Log(ctx, "could not upload the newest write-ahead log of "+owner+": "+err.Error(), nil) // the restore names its time
-		}
+	if err := j.agents.UploadLog(ctx, j.Engine.Clock, owner, choice.Moment); err != nil {
+		j.Engine.Instances().Log(ctx, "could not upload the newest write-ahead log of "+owner+": "+err.Error(), nil) // the restore names its time
 	}
 	return j.listBackups(ctx, choice.ID)
 }

@@ -90,9 +90,7 @@ func (all Agents) LogWarnings(owner string, instances []incus.Instance, now time
 // UploadLog uploads the newest WAL of an App now, even if the database is idle, so that the repository shows that there was no later write. It does
 // nothing unless the App has a running primary. needed is the moment that the caller wants to reach, or zero for the newest write.
 func (all Agents) UploadLog(ctx context.Context, clock retry.Clock, owner string, needed time.Time) error {
-	s := all.LogStatus(owner)
-	isUploaded := !needed.IsZero() && needed.Before(s.Log.NewestWrite.Add(-CommitDelay))
-	if s.Began.IsZero() || isUploaded { // without a status, it is no PostgreSQL, or its agents are from an earlier release
+	if all.LogStatus(owner).Began.IsZero() { // it is no PostgreSQL, or its agents are from an earlier release
 		return nil
 	}
 	if age := clock.Now().Sub(needed); age >= 0 && age < CommitDelay {

@@ -171,9 +171,6 @@ func (c Choice) String() string {
 	return strings.Trim(c.ID+"@"+until, "@")
 }
 
-// NeedsLog reports whether the choice asks for more than a backup itself has.
-func (c Choice) NeedsLog() bool { return c.IsLatest || !c.Moment.IsZero() }
-
 // Time returns the time of the data that the choice leads to from the backup s.
 func (c Choice) Time(s Snapshot) time.Time {
 	switch {

@@ -21,10 +21,9 @@ import (
 type State struct {
 	Now         time.Time       `json:"now"` // by the server's clock, which also dates its commits
 	IsStandby   bool            `json:"standby"`
-	Position    wal.LSN         `json:"position"` // how far the WAL is on disk, or for a standby, replayed
-	Timeline    uint32          `json:"timeline"` // 0 for a standby
-	History     string          `json:"history"`  // the timeline's history file
-	Started     time.Time       `json:"started"`
+	Position    wal.LSN         `json:"position"`   // how far the WAL is on disk, or for a standby, replayed
+	Timeline    uint32          `json:"timeline"`   // 0 for a standby
+	History     string          `json:"history"`    // the timeline's history file
 	Checkpoint  wal.LSN         `json:"checkpoint"` // the start of the latest checkpoint's record
 	SegmentSize wal.SegmentSize `json:"segment_size"`
 

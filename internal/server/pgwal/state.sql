@@ -16,7 +16,6 @@ select json_build_object(
 	'position', :'position'::pg_lsn - '0/0',
 	'timeline', ('x' || :'timeline')::bit(32)::int,
 	'history', pg_read_file('pg_wal/' || :'timeline' || '.history', 0, 10000000, true),
-	'started', pg_postmaster_start_time(),
 	'checkpoint', (select checkpoint_lsn - '0/0' from pg_control_checkpoint()),
 	'segment_size', (select setting::bigint from pg_settings where name = 'wal_segment_size'),
 	'slot', (select restart_lsn - '0/0' from pg_replication_slots where slot_name = :'slot'),

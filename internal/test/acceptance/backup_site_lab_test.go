@@ -207,9 +207,18 @@ func TestOfficialSiteReturnsToABackupAndOutlivesAllItsNodes(t *testing.T) {
 		s.run.settled()
 
 		returnsTo(partOf(t, out, `to undo the return, set restore_point\s=\s"(.*?)"`))
+		undone := time.Now()
 		says(t, s.sql("select string_agg(tablename, ' ' order by 1) from pg_tables where tablename in ('orders', 'later')"), "later")
 		await(t, "both standbys follow", s.hasBothStandbys)
 		s.run.settled()
+
+		t.Log("only the write-ahead log gets the table again")
+		s.run.installCommand()
+		await(t, "the present cluster has a period", func() bool { return s.run.periodsOf("pg-db")[0].Until.After(undone) })
+		for _, statement := range create {
+			s.sql(statement)
+		}
+		s.run.periodsOf("pg-db") // it uploads the newest writes
 	})
 
 	t.Run("a single server", func(t *testing.T) { restoresASingleServer(t, repository) })
@@ -231,7 +240,7 @@ func TestOfficialSiteReturnsToABackupAndOutlivesAllItsNodes(t *testing.T) {
 		s.agentSays("now")
 		s.change("restore = var.restore }", `restore = var.restore, drill_every = "30d" }`)
 		s.appliesWith(changedPasswords)
-		outputHas(t, s.run.applies(s.example), "Drill passed", "The checksums of PostgreSQL in pg-db are correct")
+		outputHas(t, s.run.applies(s.example), "Drill passed", "with its write-ahead log up to", "The checksums of PostgreSQL in pg-db are correct")
 	})
 }
 

@@ -25,6 +25,7 @@ type writer struct {
 	mu           sync.Mutex
 	acknowledged []int
 	times        []time.Time // of acknowledged
+	sent         []time.Time // when each row of PostgreSQL was sent, beginning with row 1
 	last         time.Time
 	gap          time.Duration // longest time between two acknowledged rows
 	readOnly     int           // connections to a standby
@@ -95,6 +96,9 @@ func (w *writer) session(ctx context.Context, n *int) error {
 	}
 	for ctx.Err() == nil {
 		*n++ // never reuse a number: after an error, the row may still have been written
+		w.mu.Lock()
+		w.sent = append(w.sent, time.Now())
+		w.mu.Unlock()
 		write, stop := context.WithTimeout(ctx, 5*time.Second)
 		_, err := c.Exec(write, "insert into numbers values ("+strconv.Itoa(*n)+")").ReadAll()
 		stop()

@@ -25,8 +25,9 @@ type Batch struct {
 	ID     string `json:"id"`
 	After  string `json:"after,omitempty"` // the ID of the batch that has the record at From; empty for the first batch of a history
 	Number int    `json:"number"`          // how many batches are before it in its history
-	// Began is the time since which the database has had this history. An earlier backup is of another one, even if its LSN fits.
-	Began time.Time `json:"began"`
+	// Began is the time of the first upload of its history. An earlier backup may be of another history, even if its LSN fits.
+	Began    time.Time `json:"began"`
+	Restored string    `json:"restored,omitempty"` // see Primary
 
 	From      wal.LSN     `json:"from"` // the start of its first record
 	Last      Link        `json:"last"`

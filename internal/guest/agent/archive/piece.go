@@ -20,6 +20,7 @@ import (
 // Primary is the source of the WAL.
 type Primary struct {
 	pgwal.State
+	Restored string // the restore point to which the App has returned; empty if there was no return, or an update since
 	// Read copies pages of a segment from the primary, or from another member if the primary no longer has it. It returns pgwal.ErrNoSegment if no member
 	// has the segment.
 	Read func(ctx context.Context, segment string, offset, length int64, output io.WriterAt) error

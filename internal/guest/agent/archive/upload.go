@@ -56,6 +56,7 @@ type Progress struct {
 	NeedsBackupSince time.Time // zero if the WAL can be replayed on a backup
 	Surplus          int       // the number of needless snapshots that could not be deleted
 	ListedAt         time.Time // when the repository was last listed
+	ListedOn         uint32    // the primary's timeline at that time
 }
 
 // Upload uploads the primary's new WAL. Unless force is set, it uploads nothing as long as no transaction has ended. The result's Until is up to date
@@ -123,11 +124,18 @@ func (u Uploader) afterNewest(ctx context.Context, _ Primary) (Progress, error) 
 
 // newHistory begins at the latest checkpoint, which the server always has, and which is not behind the end of any later backup.
 func newHistory(_ context.Context, primary Primary) (Progress, error) {
-	return Progress{Batch: Batch{ID: newBatchID(), Began: primary.Started, From: primary.Checkpoint, Last: Link{Start: primary.Checkpoint}}}, nil
+	first := Batch{ID: newBatchID(), Began: primary.Now, Restored: primary.Restored, From: primary.Checkpoint, Last: Link{Start: primary.Checkpoint}}
+	return Progress{Batch: first}, nil
 }
 
 // catchUp uploads pieces until the repository has all of the primary's WAL. It returns errBroken if the WAL doesn't continue p.
 func (u Uploader) catchUp(ctx context.Context, p *Progress, primary Primary, history wal.History, force bool) error {
+	// A return may have discarded only writes that were not uploaded. The WAL then fits, but would show a time without those writes.
+	if primary.Restored != "" && primary.Restored != p.Restored {
+		return errBroken
+	}
+	p.Restored = primary.Restored
+
 	for {
 		if p.Pieces >= maxPieces || p.Last.Start-p.From >= maxBatchBytes {
 			p.Batch = p.successor()
@@ -194,10 +202,10 @@ func (u Uploader) save(ctx context.Context, p *Progress, folder string, primary 
 	return err
 }
 
-// review checks whether the WAL has a backup to be replayed on, and deletes needless snapshots. It does so once an hour while there are uploads, and each
-// time while there is no such backup.
+// review checks whether the WAL has a backup to be replayed on, and deletes needless snapshots. It does so once an hour while there are uploads, after a
+// failover, and each time while there is no such backup.
 func (u Uploader) review(ctx context.Context, p *Progress, primary Primary) error {
-	isDue := p.ListedAt.IsZero() || (primary.Now.Sub(p.ListedAt) >= listInterval && p.LastCommit.After(p.ListedAt))
+	isDue := p.ListedOn != primary.Timeline || (primary.Now.Sub(p.ListedAt) >= listInterval && p.LastCommit.After(p.ListedAt))
 	if !isDue && p.NeedsBackupSince.IsZero() {
 		return nil
 	}
@@ -216,7 +224,7 @@ func (u Uploader) review(ctx context.Context, p *Progress, primary Primary) erro
 		return nil
 	}
 
-	p.ListedAt = primary.Now
+	p.ListedAt, p.ListedOn = primary.Now, primary.Timeline
 	p.Surplus = 0
 	if needless := catalog.Needless(primary.Now); len(needless) > 0 && u.Repository.Forget(ctx, needless) != nil { // it may be append-only
 		p.Surplus = len(needless)

@@ -137,7 +137,7 @@ func (p *Process) uploadLog(ctx context.Context, project inventory.Project, owne
 		case errors.Is(err, pgwal.ErrNotReady), isBusy:
 		case isPrimary && state.Off == "":
 			// The upload doesn't depend on the slot, as long as it keeps up.
-			return j.record(ctx, "", errors.Join(j.upload(ctx, server, state, force), err))
+			return j.record(ctx, "", errors.Join(j.upload(ctx, server, archive.Primary{State: state, Restored: raw.Config[app.KeyRestored]}, force), err))
 		case isPrimary, err != nil && len(j.servers) == 1:
 			return j.record(ctx, state.Off, err)
 		default:
@@ -203,14 +203,14 @@ func dataVolume(raw incus.Instance, folder string) (string, inventory.Mount) {
 }
 
 // upload uploads the primary's WAL, and updates j.status.
-func (j *logJob) upload(ctx context.Context, primary pgwal.Server, state pgwal.State, force bool) error {
+func (j *logJob) upload(ctx context.Context, primary pgwal.Server, source archive.Primary, force bool) error {
 	members := []string{primary.Instance}
 	for _, raw := range j.servers {
 		if raw.Name != primary.Instance {
 			members = append(members, raw.Name)
 		}
 	}
-	read := func(ctx context.Context, segment string, offset, length int64, output io.WriterAt) error {
+	source.Read = func(ctx context.Context, segment string, offset, length int64, output io.WriterAt) error {
 		for _, member := range members {
 			err := primary.ReadSegment(ctx, member, segment, offset, length, io.NewOffsetWriter(output, 0))
 			if err == nil || (member == primary.Instance && !errors.Is(err, pgwal.ErrNoSegment)) {
@@ -221,7 +221,7 @@ func (j *logJob) upload(ctx context.Context, primary pgwal.Server, state pgwal.S
 	}
 
 	uploader := archive.Uploader{Repository: logRepository{j.Process, logSource{j.owner, j.Settings.Origin()}}, Folder: path.Join(logFolder, j.owner)}
-	progress, err := uploader.Upload(ctx, archive.Primary{State: state, Read: read}, force)
+	progress, err := uploader.Upload(ctx, source, force)
 	if err != nil {
 		return err
 	}
