@@ -258,7 +258,7 @@ var tables = []table{
 	},
 
 	// Backups.
-	{path: "internal/operation/recovery/catalog_test.go", rules: []string{"catalog.go choose latest"}},
+	{path: "internal/operation/recovery/catalog_test.go", rules: []string{"catalog.go choose latest baseFor"}},
 	{path: "internal/operation/recovery/point_test.go", rules: []string{"point.go checkReturn", "find.go checkVersions"}},
 	{path: "internal/operation/recovery/check_test.go", rules: []string{"check.go checkPool", "find.go downloadsBuild"}},
 	{path: "internal/operation/sandbox/check_test.go", rules: []string{"check.go validationErrors", "rehearsal.go poolProblems"}},
@@ -271,6 +271,9 @@ var tables = []table{
 			`expiredIDs: lost is true`: "without a loss, it keeps a time that no backup has",
 		},
 	},
+	{path: "internal/guest/agent/archive/catalog_test.go", rules: []string{"catalog.go contains continuing pathTo hasBackupFor Needless"}},
+	{path: "internal/server/backup/moments_test.go", rules: []string{"moments.go Covers Furthest Periods BaseFor"}},
+	{path: "internal/server/pgwal/slot_test.go", rules: []string{"slot.go Crowds"}},
 	{path: "internal/guest/agent/backups/loss_test.go", rules: []string{"loss.go"}},
 	{path: "internal/guest/agent/backups/check_test.go", rules: []string{"check.go isCheckDue checkOptions estimateSize"}},
 	{path: "internal/guest/agent/backups/tablespace_test.go", rules: []string{"tablespace.go IsDatabaseLink linksOutside targetsIn"}},

@@ -97,6 +97,45 @@ func TestWhichBackupIsChosen(t *testing.T) {
 	}
 }
 
+// withLog gives each of the backups a write-ahead log up to noon of a day.
+func withLog(c catalog, day int) catalog {
+	for n, s := range c {
+		c[n].Log = backup.Replayable{From: s.Time, Until: time.Date(2026, 1, day, 12, 0, 0, 0, time.UTC)}
+	}
+	return c
+}
+
+func TestWhichBackupGetsTheWriteAheadLog(t *testing.T) {
+	t.Parallel()
+	const (
+		first, second = "2026-01-01T10:00:00Z", "2026-01-02T10:00:00Z"
+		a1, a2        = "a1a1a1a1", "a2a2a2a2"
+	)
+	logged := withLog(history(t, "shop", "a1 a2"), 4)
+	logged[0].ID, logged[1].ID = a2, a1
+	original := withLog(history(t, "blog", "a1 a3"), 4)
+	for _, c := range []struct {
+		name         string
+		backups      catalog
+		choice, want string
+	}{
+		{"the latest", logged, Latest, a2},
+		{"a moment", logged, first, a1},
+		{"a later moment", logged, second, a2},
+		{"a moment on a named backup", logged, a1 + "@" + second, a1},
+		{"a moment before the named backup", logged, a2 + "@" + first, "is too early"},
+		{"a moment without backups", nil, first, "has no write-ahead log"},
+		{"a moment before a copy was made", slices.Concat(original, logged[:1]), first, "a1"},
+		{"a moment of both the copy and its original", slices.Concat(original, logged), "2026-01-03T10:00:00Z", a2},
+		{"the log doesn't continue the newest backup", slices.Concat(history(t, "shop", "a3"), logged), Latest, a2},
+		{"a trial that the real server's log has outlived", slices.Concat(history(t, "shop", "b3@2"), logged), Latest, "UTC: " + a2 + "@latest"},
+		{"a successor", slices.Concat(history(t, "shop", "b6@5"), logged), Latest, "b6"},
+	} {
+		got, err := c.backups.choose(choiceOf(c.choice), time.Date(2026, 2, 1, 0, 0, 0, 0, time.UTC), "a", "shop", "blog")
+		expect(t, c.name, got.ID, err, c.want)
+	}
+}
+
 func TestOriginsOfOtherOwnersDontCount(t *testing.T) {
 	t.Parallel()
 	got, err := slices.Concat(history(t, "blog", "b3"), history(t, "shop", "a1 a2")).choose(choiceOf(Latest), time.Time{}, "n", "shop")

@@ -75,6 +75,29 @@ func TestWhichRestoreIsAbandoned(t *testing.T) {
 	}
 }
 
+func TestFailedRestoreContinuesOnlyWithTheSameData(t *testing.T) {
+	t.Parallel()
+	const id, moment, other = "5920097c", "2027-01-05T14:28:00Z", "2027-01-05T14:29:00Z"
+	for _, c := range []struct {
+		wanted, restored string
+		want             bool
+	}{
+		{Latest, id + "@latest", true},
+		{Latest, id + "@" + moment, false},
+		{moment, id + "@" + moment, true},
+		{other, id + "@" + moment, false},
+		{moment, id + "@latest", false},
+		{id, id + "@latest", false},
+		{id, id + "@" + moment, false},
+		{id + "@latest", id + "@latest", true},
+		{id + "@latest", id, false},
+	} {
+		if got := asksFor(choiceOf(c.wanted), choiceOf(c.restored)); got != c.want {
+			t.Errorf("%+v: got %t", c, got)
+		}
+	}
+}
+
 // opened returns a backup with the volumes db and media of shop, and the volume rows of its upstream.
 func opened(c catalog, s backup.Snapshot) *openedBackup {
 	f := &openedBackup{snapshot: s, newest: c.ownedBy(s.Owner)[0], Manifest: backup.Manifest{Time: s.Time}}

@@ -85,23 +85,26 @@ func TestToWhichBackupAClusterCanReturn(t *testing.T) {
 		what, then, now string // versions of the images db:old and db:new
 		second, exclude string // a further volume, and backup.exclude
 		isSingle        bool
+		moment          string
 		want            string
 	}{
 		{what: "another image with a known version", then: "17.5", now: "17.6"},
 		{what: "a backup without a version", now: "17.6", want: "Change that image too"},
 		{what: "an image without a version", then: "17.5", want: "Change that image too"},
 		{what: "another image of a single server", then: "17.5", now: "17.6", isSingle: true, want: "Change that image too"},
+		{what: "a moment of a single server", then: "17.5", now: "17.6", isSingle: true, moment: app.MomentExample},
 		{what: "a volume that is excluded now", then: "17.5", now: "17.6", second: "new", exclude: "new"},
 		{what: "a volume that is not", then: "17.5", now: "17.6", second: "new", want: "lacks volume db-0-new"},
 	} {
 		spec := renderer.AppSpec{Name: "db", Image: "db:new", Version: c.now, Volumes: []renderer.Volume{{Name: "data"}, {Name: cmp.Or(c.second, "data")}}}
-		j := jobFor(spec, 3)
-		j.Exclude = []string{c.exclude}
+		j := jobFor(spec, 1)
 		if !c.isSingle {
+			j = jobFor(spec, 3)
 			j.clusterSource = &app.Source{Volume: "data"}
 		}
+		j.Exclude = []string{c.exclude}
 
 		manifest := backup.Manifest{Apps: []backup.App{{Name: "db", Image: "db:old", Version: c.then}}, Volumes: saved}
-		expect(t, c.what, "", j.checkReturn(&openedBackup{Manifest: manifest}), c.want)
+		expect(t, c.what, "", j.checkReturn(&openedBackup{Manifest: manifest, choice: choiceOf(c.moment)}), c.want)
 	}
 }

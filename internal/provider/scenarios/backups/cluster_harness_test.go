@@ -107,6 +107,8 @@ type database struct {
 	offsite *Offsite
 	config  Values
 
+	replayFails bool // see loggedDatabase
+
 	mu       sync.Mutex
 	isSource func(node string) bool // is called each time that an agent asks a member
 }
