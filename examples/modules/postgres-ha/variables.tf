@@ -71,7 +71,7 @@ variable "backup" {
 }
 
 variable "restore_point" {
-  description = "Backup or restore point to which PostgreSQL returns, as in homelabops_app."
+  description = "Moment, backup or restore point to which PostgreSQL returns, as in homelabops_app."
   type        = string
   default     = null
 }

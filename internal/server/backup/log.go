@@ -75,7 +75,7 @@ func (all Agents) LogWarnings(owner string, instances []incus.Instance, now time
 			When(s.LastSuccess), cause)
 		warnings = append(warnings, app.Warning{Title: LogBehindTitle, Brief: "lacks the writes since " + When(s.LastSuccess), Text: text})
 	case !s.Log.NeedsBackupSince.IsZero() && now.Sub(s.Log.NeedsBackupSince) > logOverdue:
-		text := fmt.Sprintf("its write-ahead log has begun anew at %s, and no backup has been completed since. Until then, later writes can't be restored. %s",
+		text := fmt.Sprintf("its write-ahead log has begun again at %s, and no backup has been completed since. Until then, later writes can't be restored. %s",
 			When(s.Log.NeedsBackupSince), all[0].Advice())
 		warnings = append(warnings, app.Warning{Title: LogGapTitle, Brief: "has a gap in the write-ahead log", Text: text})
 	}

@@ -71,8 +71,8 @@ func (c *cli) awaitPeriods(name string, count int) []backup.Period {
 	return periods
 }
 
-// ledger is a single PostgreSQL server with a backup. Its table has a tablespace on a second volume, and its superuser has another name.
-type ledger struct {
+// ledgerServer is a single PostgreSQL server with a backup. Its table has a tablespace on a second volume, and its superuser has another name.
+type ledgerServer struct {
 	*stage
 	run    *cli
 	common string
@@ -92,8 +92,8 @@ const ledgerApp = `resource "homelabops_app" %[1]q {
 }
 `
 
-func newLedger(s *stage, common string) *ledger {
-	l := &ledger{stage: s, run: s.cli(), common: s.provider() + common}
+func newLedgerServer(s *stage, common string) *ledgerServer {
+	l := &ledgerServer{stage: s, run: s.cli(), common: s.provider() + common}
 	l.run.installCommand()
 	l.run.apply(l.config("17.6", backedUp()))
 	l.sql("create table entries (n serial)")
@@ -101,17 +101,17 @@ func newLedger(s *stage, common string) *ledger {
 	return l
 }
 
-func (l *ledger) config(version string, more ...string) string {
+func (l *ledgerServer) config(version string, more ...string) string {
 	return l.common + fmt.Sprintf(ledgerApp, "ledger", version, strings.Join(more, "\n"))
 }
 
-func (l *ledger) sql(statement string) string {
+func (l *ledgerServer) sql(statement string) string {
 	l.t.Helper()
 	return l.inside("ledger", `psql -XAt -U clerk -v ON_ERROR_STOP=1 -c "`+statement+`"`)
 }
 
 // add adds a row, and returns a moment before the next one.
-func (l *ledger) add() string {
+func (l *ledgerServer) add() string {
 	l.t.Helper()
 	l.sql("insert into entries default values")
 	return app.MomentText(time.Now().Truncate(time.Microsecond))
@@ -119,14 +119,14 @@ func (l *ledger) add() string {
 
 const countEntries = "select count(*) from entries"
 
-func (l *ledger) hasAt(moment string, rows int) {
+func (l *ledgerServer) hasAt(moment string, rows int) {
 	l.t.Helper()
 	if got := l.run.runs("homelabops open ledger " + moment + " psql -XAtc '" + countEntries + "' clerk"); got != strconv.Itoa(rows) {
 		l.t.Errorf("at %s, it has %s rows, want %d", moment, got, rows)
 	}
 }
 
-func (l *ledger) has(instance string, rows int) {
+func (l *ledgerServer) has(instance string, rows int) {
 	l.t.Helper()
 	if got := l.shows(instance, "psql -XAt -U clerk -c '"+countEntries+"'"); got != strconv.Itoa(rows) {
 		l.t.Errorf("%s has %s rows, want %d", instance, got, rows)
@@ -137,7 +137,7 @@ func returnTo(moment string) string { return fmt.Sprintf("restore_point = %q", m
 
 func TestOfficialPostgreSQLReturnsToAnyMoment(t *testing.T) {
 	s := newStage(t)
-	l := newLedger(s, offsite(serverFolder(t), "keep = { daily = 7 }"))
+	l := newLedgerServer(s, offsite(serverFolder(t), "keep = { daily = 7 }"))
 	says(t, l.run.runs("homelabops status"), "ledger: the repository has all writes until")
 	l.inside("ledger", "mkdir /more/space; chown postgres /more/space")
 	l.sql("create tablespace more location '/more/space'")
@@ -198,7 +198,7 @@ func TestOfficialLogOfPostgreSQLOutlivesItsFaults(t *testing.T) {
 		s.inside("rest", "echo '"+flags+"' >/flags; kill $(pidof restic-rest-server); sleep 2")
 	}
 	serve("--append-only")
-	l := newLedger(s, offsite(repository)+homeMonitor(fmt.Sprintf("ping_url = %q", box.url)))
+	l := newLedgerServer(s, offsite(repository)+homeMonitor(fmt.Sprintf("ping_url = %q", box.url)))
 
 	t.Log("the repository is append-only, and the command is killed")
 	first := l.add()
@@ -214,7 +214,7 @@ func TestOfficialLogOfPostgreSQLOutlivesItsFaults(t *testing.T) {
 	_ = opened.Process.Signal(syscall.SIGKILL)
 	_ = opened.Wait()
 
-	t.Log("the repository is away while the WAL outgrows the volume")
+	t.Log("the repository is offline while the WAL outgrows the volume")
 	serve("--listen :9")
 	away := time.Now()
 	l.sql("create table bulk (text text)")
@@ -240,6 +240,8 @@ func TestOfficialLogOfPostgreSQLOutlivesItsFaults(t *testing.T) {
 
 	t.Log("a major upgrade")
 	before := l.add()
+	time.Sleep(2 * time.Second) // a period ends at a full second
+	l.run.periodsOf("ledger")
 	l.run.apply(l.config("18.1", backedUp()))
 	l.run.awaitPeriods("ledger", 3)
 	after := l.add()

@@ -58,13 +58,13 @@ variable "backup_password" {
 }
 
 variable "restore" {
-  description = "Set this to latest on a new cluster, to start with the data of the last backup."
+  description = "Set this to latest on a new cluster, to start with the newest data in the repository."
   type        = string
   default     = null
 }
 
 variable "restore_point" {
-  description = "Set this to backup.ID, to return the running database to that backup."
+  description = "Set this to a moment such as 2027-01-05T14:28:00Z, or to backup.ID, to return the running database to it."
   type        = string
   default     = null
 }

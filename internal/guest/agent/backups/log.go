@@ -107,7 +107,7 @@ type logJob struct {
 	status  backup.Status
 }
 
-// uploadLog looks after the App's servers on this node, and uploads the WAL if one of them is the primary. In that case, it returns the new status.
+// uploadLog looks after the App's servers on this node, and uploads the WAL if one of them is the primary. In that case, it returns the status.
 func (p *Process) uploadLog(ctx context.Context, project inventory.Project, owner string, force bool) (_ backup.Status, failed error) {
 	agents, err := backup.AgentsIn(project, p.restoreStore, p.Settings.Name)
 	at := slices.IndexFunc(agents, func(a backup.Agent) bool { return a.Name == p.Settings.Instance })
@@ -134,6 +134,8 @@ func (p *Process) uploadLog(ctx context.Context, project inventory.Project, owne
 		server, state, err := j.holdLog(ctx, raw)
 		isPrimary := !state.Now.IsZero() && !state.IsStandby
 		switch {
+		case isBusy && isPrimary: // the other upload doesn't ask for the backup that the WAL may need
+			return j.status, nil
 		case errors.Is(err, pgwal.ErrNotReady), isBusy:
 		case isPrimary && state.Off == "":
 			// The upload doesn't depend on the slot, as long as it keeps up.

@@ -128,7 +128,7 @@ func TestWhatResticDoesToASnapshotIsNoSignOfFailure(t *testing.T) {
 func TestARepairedCopyComesFirstAndARewrittenOneLast(t *testing.T) {
 	t.Parallel()
 	const same = `"hostname": "shop", "paths": ["/backup/shop"], "time": "2027-03-10T03:30:00Z"`
-	all, err := parseSnapshots(fmt.Appendf(nil,
+	all, _, err := parseSnapshots(fmt.Appendf(nil,
 		`[{%s, "short_id": "a", "tags": ["rewrite"]}, {%[1]s, "short_id": "b"}, {%[1]s, "short_id": "c", "tags": ["repaired"]}]`, same))
 	if err != nil || len(all) != 3 || all[0].ID+all[1].ID+all[2].ID != "cba" {
 		t.Errorf("got %v, %v", all, err)

@@ -231,7 +231,7 @@ func (p project) ownerRow(owner string) Row {
 	case s.Log.Off != "":
 		row.LogNote = "it can return only to whole backups, because " + s.Log.Off
 	case !s.Log.NeedsBackupSince.IsZero():
-		row.LogNote = "its write-ahead log has begun anew at " + backup.When(s.Log.NeedsBackupSince) + ", and waits for a backup"
+		row.LogNote = "its write-ahead log has begun again at " + backup.When(s.Log.NeedsBackupSince) + ", and waits for a backup"
 	default:
 		row.BackedUpUntil, row.NewestWrite = s.LastSuccess, s.Log.NewestWrite
 	}

@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 
@@ -16,6 +17,8 @@ import (
 
 // BackupSlotPrefix begins the names of those slots.
 const BackupSlotPrefix = "homelab_ops_backup_"
+
+func isBackupSlot(name string) bool { return strings.HasPrefix(name, BackupSlotPrefix) }
 
 // ProtectSlot keeps Patroni from dropping a replication slot, as it does with all that it doesn't know. It does nothing in a server without Patroni. It
 // reads Patroni's port and password from the instance, because a backup agent doesn't know the App's configuration.

@@ -85,8 +85,8 @@ func inspectSlots(ctx context.Context, a renderer.App, primary inside) (risks ma
 	for line := range strings.Lines(slots) {
 		var name string
 		var kept int64
-		isOfBackup := strings.HasPrefix(line, BackupSlotPrefix) // the status of the backup reports it
-		if _, err := fmt.Sscan(line, &name, &kept); err == nil && !isOfBackup && kept > limit*humanize.MiByte/2 {
+		// The status of a backup reports the WAL behind its slot.
+		if _, err := fmt.Sscan(line, &name, &kept); err == nil && !isBackupSlot(name) && kept > limit*humanize.MiByte/2 {
 			risks["slot "+name] = fmt.Sprintf("WAL piles up in %s behind the replication slot %s. It keeps %s, because its standby or "+
 				"subscriber is slow or gone", primary.instance, name, humanize.IBytes(uint64(kept)))
 		}

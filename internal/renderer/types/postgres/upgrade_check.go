@@ -136,10 +136,11 @@ func (Renderer) CheckUpgrade(ctx context.Context, c renderer.Cluster) (renderer.
 
 // check returns an error if the server uses a feature that an upgrade can't preserve, such as replication slots or tablespaces.
 func (f facts) check(a renderer.App) error {
-	rules, slots := singleRulesPath, f.Slots
+	// A backup agent creates its slot again by itself.
+	rules, slots := singleRulesPath, slices.DeleteFunc(slices.Clone(f.Slots), isBackupSlot)
 	if managed(a) {
 		members := regexp.MustCompile("^" + strings.ReplaceAll(a.Name, "-", "_") + `(_[0-9]+|(_\w+)?_g[0-9]+)?$`) // Patroni names slots after instances
-		rules, slots = dataDir(a)+"/pg_hba.conf", slices.DeleteFunc(slices.Clone(slots), members.MatchString)
+		rules, slots = dataDir(a)+"/pg_hba.conf", slices.DeleteFunc(slots, members.MatchString)
 	}
 	for _, c := range []struct {
 		names  []string

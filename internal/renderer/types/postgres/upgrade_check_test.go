@@ -26,7 +26,7 @@ func TestMajorUpgradeRefusals(t *testing.T) {
 	a.Volumes = nil
 	check(upgrade(), "must be on a volume that the App created")
 
-	check(facts{Rules: singleRulesPath}.check(a), "<nil>")
+	check(facts{Rules: singleRulesPath, Slots: []string{BackupSlotPrefix + "offsite"}}.check(a), "<nil>")
 	check(facts{Rules: "/etc/mine.conf"}.check(a), "Remove `hba_file`")
 	a.Container.Command = []string{"postgres"}
 	check(facts{Rules: singleRulesPath}.check(a), "Remove `command`")
