@@ -104,7 +104,8 @@ func (s server) containerFor(ctx context.Context, name string, choice backup.Cho
 	}
 
 	const anyNode = ""
-	if c.Agent, err = backups.Agents.On(anyNode); err != nil {
+	c.Agent, err = backups.Agents.On(anyNode)
+	if err != nil {
 		return c, "", err
 	}
 	// The App's own image and pool are used if it still exists, and if that image can open the data.
@@ -121,7 +122,8 @@ func (s server) containerFor(ctx context.Context, name string, choice backup.Cho
 	for _, v := range c.Manifest.Volumes {
 		pool = cmp.Or(inventory.MountsOf(model.Devices)[v.Config[app.KeyVolume]].Pool, pool)
 	}
-	if c.Image, err = s.Engine.FindImage(ctx, need); err != nil {
+	c.Image, err = s.Engine.FindImage(ctx, need)
+	if err != nil {
 		return c, "", fmt.Errorf("could not get the image %s, which backup %s needs: %w", saved.Image, c.Backup.ID, err)
 	}
 	return c, pool, nil

@@ -120,6 +120,7 @@ func TestWhichBackupGetsTheWriteAheadLog(t *testing.T) {
 		choice, want string
 	}{
 		{"the latest", logged, Latest, a2},
+		{"a backup alone", logged, a1, a1},
 		{"a moment", logged, first, a1},
 		{"a later moment", logged, second, a2},
 		{"a moment on a named backup", logged, a1 + "@" + second, a1},

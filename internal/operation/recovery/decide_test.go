@@ -156,6 +156,7 @@ func TestWhatIsRestored(t *testing.T) {
 		{"an interrupted restore, by its ID", "begun:db missing:media", "a1", "", two, "a1"},
 		{"an interrupted restore of another backup", "begun:db missing:media", "a2", "", two, "a2"},
 		{"an interrupted restore, and none", "begun:db missing:media", None, "", one, "only a part of its data"},
+		{"an interrupted restore beside a volume with data", "begun:db data:logs missing:media", "", "", one, "which is in backup a1"},
 		{"a copy", empty, Latest, "blog", "", "c5"},
 		{"a copy of a name with two origins", empty, Latest, "wiki", "", asks},
 		{"a copy with its own backups", empty, Latest, "blog", one, `backups of both "shop" and "blog"`},

@@ -74,6 +74,12 @@ func TestLatestHasTheNewestData(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", words, Furthest(all[0], all).ID, want)
 		}
 	}
+
+	all := backupsOf("a4 a2-9")
+	all[1].Owner = "the original of a copy"
+	if got := Furthest(all[0], all); got.ID != "a4" {
+		t.Errorf("got %s, which is of another App", got.ID)
+	}
 }
 
 func TestChoiceIsReadAsWritten(t *testing.T) {

@@ -129,14 +129,51 @@ func (s *site) getsATableBack() {
 		moment := app.MomentText(time.Now().Truncate(time.Microsecond))
 		s.sql("drop table orders")
 		began := time.Now()
-		primary := strings.Split(s.memberOn(s.primaryNode()), "-")[2]
-		commands := strings.NewReplacer("2027-01-05T14:28:00Z", moment, "--index 0", "--index "+primary)
+		commands := strings.NewReplacer("2027-01-05T14:28:00Z", moment, "--index 0", "--index "+s.primaryIndex())
 		s.run.runs(commands.Replace(fromPage(s.t, "docs/guides/point-in-time.md", "Get back only one table", "shell")))
 		s.timed("getting the table back", began)
 	})
 	if got := s.sql(digest); got != want || !strings.HasPrefix(got, rows+"|") || result.Failed > 0 {
 		s.t.Errorf("the table has %s, want %s, and %d requests have failed", got, want, result.Failed)
 	}
+}
+
+func TestOfficialMomentsOfAClusterOutliveAMajorUpgrade(t *testing.T) {
+	s := newSite(t, "postgres/bookworm", "postgres/trixie")
+	s.example = s.example[:strings.Index(s.example, `resource "homelabops_app" "web"`)]
+	s.change("stable_names = true", "stable_names = true\nrollout = { allow_downtime = true }")
+	s.run.installCommand()
+	// add adds a table, and returns a moment before the next one.
+	add := func(table string) string {
+		s.run.runs("homelabops exec -T -u postgres --index " + s.primaryIndex() + " pg-db -- psql -Xc 'create table " + table + " ()' shop")
+		return app.MomentText(time.Now().Truncate(time.Microsecond))
+	}
+	hasAt := func(moment, want string) {
+		const tables = `select string_agg(relname, \$\$ \$\$ order by relid) from pg_stat_user_tables`
+		if got := s.run.runs("homelabops open pg-db " + moment + ` psql -XAtc "` + tables + `" shop`); got != want {
+			t.Errorf("at %s, it has the tables %q, want %q", moment, got, want)
+		}
+	}
+
+	s.choose("1.0.0", "postgres/15.18")
+	s.appliesWith()
+	s.run.awaitPeriods("pg-db", 1)
+	before := add("first")
+	add("second")
+
+	s.choose("1.0.0", sitePostgres)
+	s.appliesWith()
+	s.run.awaitPeriods("pg-db", 2)
+	after := add("third")
+	add("fourth")
+	hasAt(before, "first")
+	hasAt(after, "first second third")
+	s.run.settled()
+}
+
+// primaryIndex returns the number of the primary, as `homelabops status` shows it.
+func (s *site) primaryIndex() string {
+	return partOf(s.t, s.run.runs("homelabops status pg-db"), `pg-db-(\d+)-g\d+ .* primary `)
 }
 
 // TestTortureOfficialCostOfTheLog measures the site with and without a backup, in turns. It checks only what doesn't depend on the machine's speed.

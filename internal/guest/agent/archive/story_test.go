@@ -374,7 +374,8 @@ func TestRepositoryKeepsAWeekInFewSnapshots(t *testing.T) {
 
 		s.hasPeriods(1)
 		s.returnsTo(s.now.Add(-keptFor))
-		if appendOnly && p.Surplus < 200 || !appendOnly && (len(s.catalog.Uploads) > 4 || s.now.Sub(s.periods()[0].From) > keptFor+2*24*time.Hour) {
+		isTidy := len(s.catalog.Uploads) <= 4 && s.now.Sub(s.periods()[0].From) <= keptFor+2*24*time.Hour
+		if (appendOnly && p.Surplus < 200) || (!appendOnly && !isTidy) {
 			t.Errorf("append-only: %t. It has %d snapshots, %d too many, and the period %v", appendOnly, len(s.catalog.Uploads), p.Surplus, s.periods())
 		}
 	}

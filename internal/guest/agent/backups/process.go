@@ -72,23 +72,26 @@ type Process struct {
 
 // New returns a Process for the given settings and secrets. The secrets are masked in everything that the Process logs.
 func New(secrets backup.Secrets, env Env) *Process {
-	silent := func(context.Context, string, map[string]any) {}
 	s := secrets.Settings
 	m := maskOf(secrets)
 	env.Log = log.New(maskedLog{m, env.Log}, "", 0)
 
 	return &Process{
-		Secrets: secrets, Env: env, maxWait: shortWait, mask: m,
-		restoreStore: &restore.Store{
-			Incus:     env.Incus,
-			Reader:    inventory.Reader{Incus: env.Incus, Clock: env.Clock},
-			Instances: &instance.Client{Incus: env.Incus, Clock: env.Clock, Log: silent},
-			Volumes:   volume.StoreOf(volume.Env{Incus: env.Incus, Clock: env.Clock, Log: silent}, s.Project, inventory.App{}),
-		},
+		Secrets: secrets, Env: env, maxWait: shortWait, mask: m, restoreStore: newRestoreStore(env, s.Project),
 		// With Awaited, an apply waits for the agent's locks instead of failing, because a backup holds them only for a moment.
 		leases: &lease.Leases{
 			Profiles: lease.ProfilesOf(env.Incus), CreateProject: env.Incus.CreateProject, Project: s.LockProject, Holder: s.Instance, Awaited: true,
 		},
+	}
+}
+
+func newRestoreStore(env Env, project string) *restore.Store {
+	silent := func(context.Context, string, map[string]any) {}
+	return &restore.Store{
+		Incus:     env.Incus,
+		Reader:    inventory.Reader{Incus: env.Incus, Clock: env.Clock},
+		Instances: &instance.Client{Incus: env.Incus, Clock: env.Clock, Log: silent},
+		Volumes:   volume.StoreOf(volume.Env{Incus: env.Incus, Clock: env.Clock, Log: silent}, project, inventory.App{}),
 	}
 }
 

@@ -57,8 +57,7 @@ func (p *Process) Serve(ctx context.Context) error {
 	go p.watchFreezes(ctx)
 	needsBackup := make(chan string, 16)
 	logs := *p // a copy, because a run changes the process
-	logs.restoreStore = new(*p.restoreStore)
-	logs.restoreStore.Volumes = new(*p.restoreStore.Volumes)
+	logs.restoreStore = newRestoreStore(p.Env, p.Settings.Project)
 	go logs.watchLogs(ctx, needsBackup)
 
 	schedule := &scheduler{Process: p, cronSchedule: times}
