@@ -62,6 +62,7 @@ var (
 	// whenPrepared runs after the rollout has repaired any interrupted update, made its plan and fetched the images. The old version still serves.
 	whenPrepared = []phase{
 		{run: endEarlierMove, scope: clusterStacks},
+		{run: uploadLog},
 		{run: rehearse},                        // starts the new version on a copy of the data
 		{run: beginMove, scope: clusterStacks}, // copies the volumes to the new node
 	}

@@ -244,6 +244,14 @@ func finishRestore(ctx context.Context, o *operation) error {
 	return nil
 }
 
+// uploadLog keeps the moments before a major upgrade of PostgreSQL restorable.
+func uploadLog(ctx context.Context, o *operation) error {
+	if o.App != nil {
+		o.recoveryJob.UploadLogBeforeUpgrade(ctx)
+	}
+	return nil
+}
+
 // releaseLog makes PostgreSQL stop keeping its write-ahead log for a backup that it no longer uses.
 func releaseLog(ctx context.Context, o *operation) error {
 	if o.App != nil {

@@ -8,9 +8,12 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation/replay"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/pgwal"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
@@ -61,10 +64,26 @@ func (opened *openedBackup) dataTime() time.Time {
 // listFor is like listBackups, and first has an owner upload its newest WAL. Even if the choice doesn't need that WAL, the user may want a
 // later moment afterwards.
 func (j *Job) listFor(ctx context.Context, choice backup.Choice, owner string) (catalog, error) {
-	if err := j.agents.UploadLog(ctx, j.Engine.Clock, owner, choice.Moment); err != nil {
-		j.Engine.Instances().Log(ctx, "could not upload the newest write-ahead log of "+owner+": "+err.Error(), nil) // the restore names its time
-	}
+	j.uploadLog(ctx, owner, choice.Moment)
 	return j.listBackups(ctx, choice.ID)
+}
+
+// UploadLogBeforeUpgrade has a PostgreSQL App upload its newest WAL if the apply is a major upgrade. The upgrade ends the period, and the user may want
+// to return to the moment before it.
+func (j *Job) UploadLogBeforeUpgrade(ctx context.Context) {
+	isUpgraded := func(raw incus.Instance) bool {
+		return pgwal.IsArchived(raw) && version.CheckStep(version.PostgreSQL, raw.Config[app.KeyVersion], j.Wants[0].App.Version).Upgrade
+	}
+	if slices.ContainsFunc((inventory.Project{Instances: j.live.Instances}).OfApp(j.owner()), isUpgraded) {
+		j.uploadLog(ctx, j.owner(), j.Engine.Clock.Now())
+	}
+}
+
+// uploadLog only logs a failure, because the periods then end at the last upload, and each restore names the time of its data.
+func (j *Job) uploadLog(ctx context.Context, owner string, needed time.Time) {
+	if err := j.agents.UploadLog(ctx, j.Engine.Clock, owner, needed); err != nil {
+		j.Engine.Instances().Log(ctx, "could not upload the newest write-ahead log of "+owner+": "+err.Error(), nil)
+	}
 }
 
 // replayLog takes the downloaded volumes forward, if the backup's choice asks for that. They are mounted in the agent, below the folder restored.

@@ -205,8 +205,9 @@ func describeChoices(all []Point) string {
 // versionProblems returns an error if the App's configured image doesn't match restore point p, and for each upstream whose version can't open the
 // data in p.
 func (s *Store) versionProblems(c PlannedApp, p Point, upstreams []inventory.App) []inventory.Problem {
-	// Plan.From is the version that runs now, and Plan.Versions is the App type's policy for version changes.
-	if recorded, _ := p.App(c.Want.App.Name); version.CheckStep(c.Plan.Versions, recorded.Version, c.Plan.From).Upgrade {
+	// Plan.From is the version that runs now, and Plan.Versions is the App type's policy for version changes. A backup is downloaded for the present
+	// volumes, so it can be of any version.
+	if recorded, _ := p.App(c.Want.App.Name); p.Reason != Backup && version.CheckStep(c.Plan.Versions, recorded.Version, c.Plan.From).Upgrade {
 		return []inventory.Problem{wrongChoice("restore point %s is from before the major upgrade to version %s, which has new volumes. "+
 			"Remove restore_point, and follow \"Return to the old version\" (%s)",
 			p.Name, c.Plan.From, app.ManualURL+"guides/postgres.md#return-to-the-old-version")}

@@ -89,6 +89,12 @@ func TestWhichVersionsCanUseTheDataOfARestorePoint(t *testing.T) {
 			t.Errorf("%s: got %v, want %q", c.what, found, c.want)
 		}
 	}
+
+	change := PlannedApp{Plan: plan.Plan{Versions: version.PostgreSQL, From: "17.1"}}
+	change.Want.App.AppSpec = renderer.AppSpec{Name: "db", Version: "15.1"}
+	if found := (&Store{}).versionProblems(change, Point{Reason: Backup, Apps: []App{db15}}, nil); len(found) > 0 {
+		t.Errorf("a backup from before its own major upgrade: got %v", found)
+	}
 }
 
 func TestWhichVolumesCanReturn(t *testing.T) {

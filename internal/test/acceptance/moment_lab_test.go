@@ -237,19 +237,30 @@ func TestOfficialLogOfPostgreSQLOutlivesItsFaults(t *testing.T) {
 	l.run.awaitPeriods("ledger", 2)
 	l.run.refuses(l.config("17.6", backedUp(), returnTo(inOutage)), "is in a gap of the write-ahead log")
 	hasNoWarning(t, l.run.applies(l.config("17.6", backedUp())))
+}
 
-	t.Log("a major upgrade")
+func TestOfficialPostgreSQLReturnsToAMomentBeforeItsMajorUpgrade(t *testing.T) {
+	l := newLedgerServer(newStage(t), offsite(serverFolder(t)))
 	before := l.add()
-	time.Sleep(2 * time.Second) // a period ends at a full second
-	l.run.periodsOf("ledger")
+	l.add()
 	l.run.apply(l.config("18.1", backedUp()))
-	l.run.awaitPeriods("ledger", 3)
+	l.run.awaitPeriods("ledger", 2)
 	after := l.add()
 	l.add()
-	l.hasAt(before, 3)
-	l.hasAt(after, 4)
+	l.hasAt(before, 1)
+	l.hasAt(after, 3)
 	l.run.refuses(l.config("18.1", backedUp(), returnTo(before)), "which version 18.1 can't open")
 	says(t, l.run.runs("homelabops history ledger "+before), `image = "postgres:17.6"`)
 	l.run.apply(l.config("17.6", backedUp(), returnTo(before)))
+	l.has("ledger", 1)
+	l.run.settled()
+
+	t.Log("a new instance gets that data, although the volume from before the upgrade still exists")
+	out, err := l.run.w.Apply(t.Context(), "-replace=homelabops_app.ledger")
+	l.run.expect(0, out, err)
+	l.has("ledger", 1)
+
+	t.Log("and it can return to the new version")
+	l.run.apply(l.config("18.1", backedUp(), returnTo(after)))
 	l.has("ledger", 3)
 }

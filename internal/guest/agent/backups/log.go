@@ -77,11 +77,12 @@ func (p *Process) logOwners(project inventory.Project) []string {
 	return slices.Sorted(maps.Keys(owners))
 }
 
-// logServers returns the running instances whose WAL is the App's. During a return, that is the old cluster, because the new one may still be discarded. A
-// candidate counts only in a cluster, where it may be the primary.
+// logServers returns the running instances whose WAL is the App's. During a return or a major upgrade, those are the old ones, because the new ones may
+// still be discarded. A candidate counts only in a cluster, where it may be the primary.
 func logServers(project inventory.Project, owner string) []incus.Instance {
 	return slices.DeleteFunc(slices.Clone(project.OfApp(owner)), func(raw incus.Instance) bool {
-		isOnTrial := raw.Config[app.KeyPendingReturn]+raw.Config[app.KeyUpgrade] != ""
+		role := app.UpgradeRole(raw.Config[app.KeyUpgrade])
+		isOnTrial := raw.Config[app.KeyPendingReturn] != "" || role == app.NewWriter || role == app.Helper
 		isMember := raw.Config[app.KeyPhase] == string(app.Active) || app.BackupOf(raw.Config).Source != nil
 		return !raw.Running() || !pgwal.IsArchived(raw) || isOnTrial || !isMember
 	})
