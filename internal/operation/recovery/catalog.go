@@ -73,10 +73,10 @@ func (c catalog) choose(choice backup.Choice, now time.Time, localOrigin string,
 }
 
 // baseFor returns the backup on which the write-ahead log is replayed to reach a moment. A copy has the backups of its original too, which count only for
-// the moments that the backups of preferredOwner don't cover.
+// the moments before the first backup of preferredOwner.
 func (c catalog) baseFor(moment, now time.Time, localOrigin, preferredOwner string) (backup.Snapshot, error) {
-	if s, err := backup.BaseFor(c.ownedBy(preferredOwner), moment, now, localOrigin); err == nil {
-		return s, nil
+	if own := c.ownedBy(preferredOwner); slices.ContainsFunc(own, func(s backup.Snapshot) bool { return !s.Time.After(moment) }) {
+		c = own
 	}
 	s, err := backup.BaseFor(c, moment, now, localOrigin)
 	if err != nil {
@@ -115,6 +115,8 @@ func (c catalog) latest(localOrigin string) (backup.Snapshot, error) {
 	others := c.where(func(s backup.Snapshot) bool { return s.Origin != newest.Origin })
 	reason := fmt.Sprintf("several servers or projects have backed up %q, for example after a trial of the recovery. ", newest.Owner)
 	beforeLoss, lost := newest.FindBeforeLoss(c) // the last backup before a loss of most of the data, if newest records such a loss
+	// Even the briefest trial makes the backup that begins a period, so only another backup shows that a server is in use.
+	isInUse := slices.ContainsFunc(origins[0], func(s backup.Snapshot) bool { return !s.StartsLog })
 	switch {
 	case lost:
 		reason = fmt.Sprintf("the newest backup of %q has lost most of its data. The last one before that is:\n\n- %s: %s, %s\n\n",
@@ -122,7 +124,8 @@ func (c catalog) latest(localOrigin string) (backup.Snapshot, error) {
 	case newest.Unverified:
 		reason = fmt.Sprintf("the newest backup of %q has lost the tag that shows that it is complete. ", newest.Owner)
 	// The choice is clear.
-	case len(others) == 0, newest.RecoveredAt.After(others.reach()), newest.Origin == localOrigin && newest.Time.Sub(others.reach()) >= soleOriginPeriod:
+	case len(others) == 0, isInUse && newest.RecoveredAt.After(others.reach()),
+		newest.Origin == localOrigin && newest.Time.Sub(others.reach()) >= soleOriginPeriod:
 		return newest, nil
 	}
 
@@ -130,7 +133,11 @@ func (c catalog) latest(localOrigin string) (backup.Snapshot, error) {
 	for _, one := range origins {
 		list.WriteString("- " + one.describeOrigin(localOrigin) + "\n")
 	}
-	return backup.Snapshot{}, validationError("%sThe latest backup of each origin is:\n\n%s\nSet backup.restore to the ID that you want", reason, list.String())
+	advice := "Set backup.restore to the ID that you want"
+	if slices.ContainsFunc(c, func(s backup.Snapshot) bool { return !s.Log.Until.IsZero() }) {
+		advice += `. To get the writes since that backup too, take the form that ends in "@latest"`
+	}
+	return backup.Snapshot{}, validationError("%sThe latest backup of each origin is:\n\n%s\n%s", reason, list.String(), advice)
 }
 
 // describeOrigin returns one line for the user about the backups of a single origin.

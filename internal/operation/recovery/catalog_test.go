@@ -114,6 +114,8 @@ func TestWhichBackupGetsTheWriteAheadLog(t *testing.T) {
 	logged := withLog(history(t, "shop", "a1 a2"), 4)
 	logged[0].ID, logged[1].ID = a2, a1
 	original := withLog(history(t, "blog", "a1 a3"), 4)
+	briefTrial := history(t, "shop", "b6@5")
+	briefTrial[0].StartsLog = true
 	for _, c := range []struct {
 		name         string
 		backups      catalog
@@ -128,8 +130,10 @@ func TestWhichBackupGetsTheWriteAheadLog(t *testing.T) {
 		{"a moment without backups", nil, first, "has no write-ahead log"},
 		{"a moment before a copy was made", slices.Concat(original, logged[:1]), first, "a1"},
 		{"a moment of both the copy and its original", slices.Concat(original, logged), "2026-01-03T10:00:00Z", a2},
+		{"a moment that only the original has", slices.Concat(original, withLog(history(t, "shop", "a1"), 1)), second, "doesn't have the writes"},
 		{"the log doesn't continue the newest backup", slices.Concat(history(t, "shop", "a3"), logged), Latest, a2},
 		{"a trial that the real server's log has outlived", slices.Concat(history(t, "shop", "b3@2"), logged), Latest, "UTC: " + a2 + "@latest"},
+		{"a trial while the real server was idle", slices.Concat(briefTrial, logged), Latest, `the form that ends in "@latest"`},
 		{"a successor", slices.Concat(history(t, "shop", "b6@5"), logged), Latest, "b6"},
 	} {
 		got, err := c.backups.choose(choiceOf(c.choice), time.Date(2026, 2, 1, 0, 0, 0, 0, time.UTC), "a", "shop", "blog")

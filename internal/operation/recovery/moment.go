@@ -111,7 +111,10 @@ func (j *Job) replayLog(ctx context.Context, opened *openedBackup, agent backup.
 		return fmt.Errorf("could not get the image that replays the write-ahead log: %w", err)
 	}
 
-	c := replay.Container{Engine: j.Engine, Agent: agent, Host: host, Image: found, Backup: opened.snapshot, Manifest: opened.stored, Choice: opened.choice}
+	c := replay.Container{
+		Engine: j.Engine, Agent: agent, Host: host, Image: found, Backup: opened.snapshot, Manifest: opened.stored, Choice: opened.choice,
+		LogBytes: opened.logBytes,
+	}
 	if err := c.With(ctx, func() error { return c.Replay(ctx, restored, own) }); err != nil {
 		return fmt.Errorf("could not take backup %s forward to %s: %w", opened.snapshot.ID, app.MomentText(opened.dataTime()), err)
 	}
@@ -143,11 +146,10 @@ func (j *Job) volumesToReplay(opened *openedBackup, volumes map[string]volume.Pa
 	return own, nil
 }
 
-// ReleaseLog makes a PostgreSQL App stop keeping its WAL for the backups that it no longer uses. Their agents can't do that, because the same apply may
-// delete them.
+// ReleaseLog drops the replication slots of backups in a PostgreSQL App that has no backup, and so no agent that would. Each apply does that, because a
+// restore point or a retained volume can bring a slot back.
 func (j *Job) ReleaseLog(ctx context.Context) app.Warnings {
-	isDropped := func(name string) bool { return !slices.Contains(j.Destinations(), name) }
-	if !slices.ContainsFunc(j.PriorPolicy.Destinations(), isDropped) {
+	if j.Wants[0].App.Type != pgwal.AppType || j.To != "" {
 		return nil
 	}
 
@@ -158,13 +160,13 @@ func (j *Job) ReleaseLog(ctx context.Context) app.Warnings {
 		}
 		server, err := pgwal.Find(ctx, j.Engine.Instances(), raw.Name)
 		if err == nil {
-			err = server.DropSlotsExcept(ctx, j.Destinations())
+			err = server.DropSlots(ctx)
 		}
 		if !errors.Is(err, pgwal.ErrNotReady) {
 			failed = errors.Join(failed, err)
 		}
 	}
-	if failed != nil {
+	if hadBackup := j.PriorPolicy.To != ""; hadBackup && failed != nil {
 		return app.Warnings{app.Warningf("Cleanup incomplete", "could not drop the replication slots of its former backup: %s. "+
 			"They keep WAL up to max_slot_wal_keep_size, until you drop them with pg_drop_replication_slot.", failed)}
 	}

@@ -25,7 +25,11 @@ import (
 // command as the superuser, and then deletes everything. pool is the pool for the volumes. Open sets c.Host.Owner, and takes that owner's lock.
 func (c Container) Open(ctx context.Context, pool string, use func(ctx context.Context, instance string, post incus.ExecPost) error) error {
 	c.Host.Owner = temporary.OpenedOwner(c.Backup.Owner)
-	locked, ctx, release, err := c.Engine.LockOwner(ctx, c.Host.Owner)
+	// The agent deletes the database if it finds that lock free, so the lock has to be where the agent looks.
+	engine := *c.Engine
+	engine.Leases = new(*engine.Leases)
+	engine.Leases.Project = c.Agent.Settings.LockProject
+	locked, ctx, release, err := engine.LockOwner(ctx, c.Host.Owner)
 	if err != nil {
 		return err
 	}
@@ -38,11 +42,12 @@ func (c Container) Open(ctx context.Context, pool string, use func(ctx context.C
 
 	at := inventory.Location{Pool: pool, Node: c.Agent.Node()}
 	volumes, bytes := map[string]volume.Partial{}, c.LogBytes
-	for _, v := range c.Manifest.Volumes {
-		if saved, _ := c.Manifest.App(v.Owner()); saved.Upstream == "" && !v.Unused {
-			volumes[v.Folder] = volume.Partial{Location: at, Owner: c.Host.Owner, FinalName: temporary.SandboxName(c.Host.Owner) + "-" + v.Folder}
-			bytes += v.Bytes
+	for _, v := range c.Manifest.OwnVolumes() {
+		volumes[v.Folder] = volume.Partial{
+			Location: at, Owner: c.Host.Owner, FinalName: temporary.SandboxName(c.Host.Owner) + "-" + v.Folder,
+			Config: map[string]string{"size": v.Config["size"]},
 		}
+		bytes += v.Bytes
 	}
 	if len(volumes) == 0 {
 		return fmt.Errorf("backup %s has no volumes", c.Backup.ID)

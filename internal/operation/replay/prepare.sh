@@ -28,6 +28,9 @@ echo 'local all all trust' >"$WORK/pg_hba.conf"
 : >"$WORK/pg_ident.conf"
 LC_ALL=C "$programs/pg_controldata" "$data" | sed -n -e 's/^max_locks_per_xact setting: */max_locks_per_transaction = /p' \
 	-e 's/^\(wal_level\|wal_log_hints\|track_commit_timestamp\) setting: */\1 = /p' >"$WORK/postgresql.conf"
+# A replay is much faster than the original was. Without frequent restartpoints, it would keep more WAL than the volume has ever needed room for.
+segment=$(LC_ALL=C "$programs/pg_controldata" "$data" | sed -n 's/^Bytes per WAL segment: *//p')
+printf '%s_wal_size = %dMB\n' min $((segment / 1048576 * 2)) max $((segment / 1048576 * 4)) >>"$WORK/postgresql.conf"
 cat "$data/postgresql.base.conf" "$data/postgresql.conf" 2>/dev/null | grep '^shared_preload_libraries' >>"$WORK/postgresql.conf" || true
 chown -R "$uid:$gid" "$WORK"
 

@@ -15,6 +15,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -109,6 +111,9 @@ func (c Container) Replay(ctx context.Context, restored string, volumes map[stri
 	return nil
 }
 
+// spareMiB leaves room for the WAL that a download has beyond the estimate, such as the rest of its last batch.
+const spareMiB = 1024
+
 // fetch downloads the WAL into a volume of its own, because it may be larger than the database's.
 func (c Container) fetch(ctx context.Context, restored string, volumes map[string]volume.Partial) (target backup.ReplayTarget, err error) {
 	if !c.Choice.Replays(c.Backup) {
@@ -116,11 +121,20 @@ func (c Container) fetch(ctx context.Context, restored string, volumes map[strin
 	}
 	c.Engine.Instances().Log(ctx, "download the write-ahead log", app.StepLogFields())
 	archive := volume.Partial{Location: firstOf(volumes).Location, Owner: c.Host.Owner, FinalName: c.walVolume()}
+	var folders []string
+	for folder, p := range volumes {
+		folders = append(folders, path.Join(restored, folder))
+		// If the database needs a size, as in a project with limits.disk, then so does its WAL. That is on the volume twice while it is unpacked.
+		if p.Config["size"] != "" {
+			archive.Config = map[string]string{"size": fmt.Sprint(2*c.LogBytes/humanize.MiByte+spareMiB, "MiB")}
+		}
+	}
+
 	err = c.Engine.Volumes(nil).FillAll(ctx, []volume.Partial{archive}, func() error {
 		if err := c.Agent.Mount(ctx, backup.TargetFolder, map[string]volume.Partial{c.walVolume(): archive}); err != nil {
 			return err
 		}
-		target, err = c.Agent.FetchLog(ctx, c.Backup, c.Choice, restored, path.Join(backup.TargetFolder, c.walVolume()))
+		target, err = c.Agent.FetchLog(ctx, c.Backup, c.Choice, path.Join(backup.TargetFolder, c.walVolume()), folders)
 		return err
 	})
 	return target, err

@@ -6,7 +6,7 @@ fail() { grep -E 'FATAL|PANIC|ERROR|DETAIL' "$WORK/log" | tail -n 5 >&2 || true;
 isolated="-c config_file=$WORK/postgresql.conf -c hba_file=$WORK/pg_hba.conf -c ident_file=$WORK/pg_ident.conf -c listen_addresses= -c port=5432
 	-c unix_socket_directories=$WORK -c ssl=off -c logging_collector=off -c log_destination=stderr -c archive_mode=off -c synchronous_standby_names=
 	-c max_worker_processes=0 -c max_logical_replication_workers=0 -c autovacuum=off -c hot_standby=off -c max_prepared_transactions=1000
-	-c dynamic_shared_memory_type=sysv -c huge_pages=off -c shared_buffers=128MB -c max_wal_size=1GB -c wal_keep_size=0"
+	-c dynamic_shared_memory_type=sysv -c huge_pages=off -c shared_buffers=128MB -c checkpoint_completion_target=0 -c wal_keep_size=0"
 
 # start waits until the server accepts connections, which it does only after its recovery.
 start() {

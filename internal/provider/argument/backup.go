@@ -50,7 +50,7 @@ func BackupAttribute() schema.Attribute {
 			"to": schema.StringAttribute{Required: true, MarkdownDescription: "`id` of a `homelabops_backup`."},
 			"restore": schema.StringAttribute{
 				Optional: true, MarkdownDescription: "What to start with if the volumes don't exist: `latest`, the ID of a backup, or `none`. " +
-					"The type `postgres` also takes a [moment](../guides/point-in-time.md), such as `" + app.MomentExample + "`.",
+					"An App of the type `postgres` also takes a [moment](../guides/point-in-time.md), such as `" + app.MomentExample + "`.",
 			},
 			"from": schema.StringAttribute{Optional: true, MarkdownDescription: "Name whose backups are restored. Defaults to `name`."},
 			"max_pause": schema.StringAttribute{

@@ -14,7 +14,7 @@ func restorePointAttribute() schema.Attribute {
 	return schema.StringAttribute{
 		Optional: true,
 		MarkdownDescription: "[Restore point](../guides/apps.md#return-to-an-earlier-version) to return to, together with its `image`. " +
-			"`backup.<ID>` is a backup, and the type `postgres` also takes a [moment](../guides/point-in-time.md). " +
+			"`backup.<ID>` is a backup, and an App of the type `postgres` also takes a [moment](../guides/point-in-time.md). " +
 			"It acts once, when you set or change it on an existing resource.",
 		Validators: NotEmpty,
 	}

@@ -80,8 +80,8 @@ func (all Agents) LogWarnings(owner string, instances []incus.Instance, now time
 		warnings = append(warnings, app.Warning{Title: LogGapTitle, Brief: "has a gap in the write-ahead log", Text: text})
 	}
 	if s.Log.Surplus > maxSurplus {
-		text := fmt.Sprintf("the agent can't delete %d uploads of its write-ahead log that later ones contain, and they slow down all backups. If the "+
-			"repository is append-only, run `restic forget --tag %s --group-by paths --keep-last 1 --prune` where that is allowed.", s.Log.Surplus, LogTag)
+		text := fmt.Sprintf("the agent can't delete %d uploads of its write-ahead log that later ones contain, and they slow down all backups. See %s",
+			s.Log.Surplus, app.ManualURL+"guides/point-in-time.md#if-the-repository-is-append-only")
 		warnings = append(warnings, app.Warning{Title: LogSurplusTitle, Brief: "has too many uploads of the write-ahead log", Text: text})
 	}
 	return warnings
@@ -119,10 +119,10 @@ type ReplayTarget struct {
 	Record   wal.LSN `json:"record"` // the start of the last record to replay; 0 if the backup already has the wanted data
 }
 
-// FetchLog downloads the WAL that leads from the backup s to the choice. The restored volumes of the backup must be mounted below the folder restored.
+// FetchLog downloads the WAL that leads from the backup s to the choice. volumes are the folders in which the agent has its restored volumes.
 // The WAL goes into the folder target, as an archive that PostgreSQL can read.
-func (a Agent) FetchLog(ctx context.Context, s Snapshot, c Choice, restored, target string) (r ReplayTarget, err error) {
+func (a Agent) FetchLog(ctx context.Context, s Snapshot, c Choice, target string, volumes []string) (r ReplayTarget, err error) {
 	c.ID = s.ID
-	err = a.query(ctx, &r, "fetch-log", c.String(), restored, target)
+	err = a.query(ctx, &r, append([]string{"fetch-log", c.String(), target}, volumes...)...)
 	return r, err
 }

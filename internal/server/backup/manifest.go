@@ -143,6 +143,14 @@ func Describe(owner string, l restore.Live, now time.Time) Manifest {
 	return m
 }
 
+// OwnVolumes returns the volumes that the owner itself had mounted, without those of its upstreams.
+func (m Manifest) OwnVolumes() []Volume {
+	return slices.DeleteFunc(slices.Clone(m.Volumes), func(v Volume) bool {
+		saved, _ := m.App(v.Owner())
+		return saved.Upstream != "" || v.Unused
+	})
+}
+
 // App returns the App with the given name, and whether the backup contains it.
 func (m Manifest) App(name string) (App, bool) {
 	if at := slices.IndexFunc(m.Apps, func(a App) bool { return a.Name == name }); at >= 0 {

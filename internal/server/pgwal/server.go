@@ -20,8 +20,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// appType is the App type whose WAL is uploaded. A database in a stack has to match the stack's files, so it returns only to whole backups.
-const appType = "postgres"
+// AppType is the App type whose WAL is uploaded. A database in a stack has to match the stack's files, so it returns only to whole backups.
+const AppType = "postgres"
 
 // IsArchived reports whether an instance is a PostgreSQL whose WAL the agents of its backups upload.
 func IsArchived(raw incus.Instance) bool {
@@ -30,7 +30,7 @@ func IsArchived(raw incus.Instance) bool {
 
 // IsServer reports whether an instance is a container of an App of the type postgres.
 func IsServer(raw incus.Instance) bool {
-	return raw.Config[app.KeyType] == appType && raw.Type != "virtual-machine"
+	return raw.Config[app.KeyType] == AppType && raw.Type != "virtual-machine"
 }
 
 // queryTimeout limits each command, except for reading the WAL.

@@ -58,9 +58,9 @@ func keptVariable(backupNames []string) string {
 	return "kept={" + strings.Join(slots, ",") + "}"
 }
 
-// DropSlotsExcept drops the slots of all backups but the named ones.
-func (s Server) DropSlotsExcept(ctx context.Context, backupNames []string) error {
-	_, err := s.sql(ctx, dropStatement, keptVariable(backupNames))
+// DropSlots drops the slots of all backups.
+func (s Server) DropSlots(ctx context.Context) error {
+	_, err := s.sql(ctx, dropStatement, keptVariable(nil))
 	return err
 }
 

@@ -84,7 +84,7 @@ const ledgerApp = `resource "homelabops_app" %[1]q {
   image       = "postgres:%s"
   replicas    = 1
   environment = { POSTGRES_USER = "clerk" }
-  volumes     = { data = { path = "/var/lib/postgresql/data", size = "1GiB" }, more = { path = "/more" } }
+  volumes     = { data = { path = "/var/lib/postgresql/data", size = "1GiB" }, more = { path = "/more", size = "100MiB" } }
   rollout     = { min_healthy_time = "1s" }
   secrets_wo         = { superuser = "super-6f1d" }
   secrets_wo_version = 1
@@ -198,6 +198,8 @@ func TestOfficialLogOfPostgreSQLOutlivesItsFaults(t *testing.T) {
 		s.inside("rest", "echo '"+flags+"' >/flags; kill $(pidof restic-rest-server); sleep 2")
 	}
 	serve("--append-only")
+	s.incus("profile", "device", "set", "default", "root", "size=4GiB")
+	s.incus("project", "set", s.project, "limits.disk=100GiB") // then each volume needs a size
 	l := newLedgerServer(s, offsite(repository)+homeMonitor(fmt.Sprintf("ping_url = %q", box.url)))
 
 	t.Log("the repository is append-only, and the command is killed")
@@ -214,14 +216,27 @@ func TestOfficialLogOfPostgreSQLOutlivesItsFaults(t *testing.T) {
 	_ = opened.Process.Signal(syscall.SIGKILL)
 	_ = opened.Wait()
 
+	t.Log("the WAL since the backup is larger than the volume")
+	l.sql("create table bulk (text text)")
+	write70MB := func() {
+		l.sql("insert into bulk select repeat(md5(n::text), 20) from generate_series(1, 100000) as n; truncate bulk")
+		l.sql("checkpoint")
+	}
+	for range 20 {
+		write70MB()
+		l.run.periodsOf("ledger") // uploads it
+	}
+	afterBulk := l.add()
+	time.Sleep(2 * time.Minute) // the lock of the killed command expires
+	l.isTidy()
+	l.hasAt(afterBulk, 2)
+
 	t.Log("the repository is offline while the WAL outgrows the volume")
 	serve("--listen :9")
 	away := time.Now()
-	l.sql("create table bulk (text text)")
 	most := 0
 	for time.Since(away) < 5*time.Minute {
-		l.sql("insert into bulk select repeat(md5(n::text), 20) from generate_series(1, 100000) as n; truncate bulk")
-		l.sql("checkpoint")
+		write70MB()
 		used, _ := strconv.Atoi(strings.Fields(l.shows("ledger", "du -sm /var/lib/postgresql/data"))[0])
 		most = max(most, used)
 		time.Sleep(5 * time.Second)
@@ -230,13 +245,16 @@ func TestOfficialLogOfPostgreSQLOutlivesItsFaults(t *testing.T) {
 	inOutage := l.add()
 	box.gets(t, away, "PROBLEM", "backup offsite of ledger lacks the writes since")
 	says(t, l.run.planned(), "Backup lacks recent writes", "connection refused")
-	l.isTidy()
 
 	t.Log("a backup ends the gap")
 	serve("")
 	l.run.awaitPeriods("ledger", 2)
 	l.run.refuses(l.config("17.6", backedUp(), returnTo(inOutage)), "is in a gap of the write-ahead log")
 	hasNoWarning(t, l.run.applies(l.config("17.6", backedUp())))
+
+	t.Log("the manual's clean-up of an append-only repository keeps the moments")
+	l.inside(theAgent, strings.ReplaceAll(fromPage(t, "docs/guides/point-in-time.md", "If the repository is append-only", "shell"), "restic ", "backup restic "))
+	l.hasAt(first, 1)
 }
 
 func TestOfficialPostgreSQLReturnsToAMomentBeforeItsMajorUpgrade(t *testing.T) {

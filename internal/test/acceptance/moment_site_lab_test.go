@@ -88,13 +88,14 @@ func TestTortureOfficialSiteReturnsToAnyMoment(t *testing.T) {
 func (s *site) returnsToRandomMoments(client *writer) {
 	began := s.run.awaitPeriods("pg-db", 1)[0].From
 	for _, event := range []func(){
-		func() { s.run.runs("homelabops switchover pg-db --to m3") },
+		func() { s.run.runs("homelabops switchover pg-db") },
 		func() { s.run.runs("homelabops backup pg-db") },
 		func() {
-			s.do(s.PowerOff(s.t.Context(), "m3"))
+			node := s.primaryNode()
+			s.do(s.PowerOff(s.t.Context(), node))
 			s.secondsUntil("/", time.Now())
 			time.Sleep(70 * time.Second) // for an upload by the new primary's agent
-			s.endFault("m3")
+			s.endFault(node)
 			await(s.t, "both standbys follow", s.hasBothStandbys)
 		},
 	} {

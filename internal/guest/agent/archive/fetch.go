@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -198,13 +199,16 @@ func (s *stream) publish(history wal.History, end wal.LSN) error {
 	return os.WriteFile(filepath.Join(s.folder, wal.HistoryFile(history.At(end))), []byte(history.Text()), 0o644)
 }
 
-// FindDataDir returns the data directory of a PostgreSQL App among the volumes that are mounted in a folder, or "" if there is not exactly one.
-func FindDataDir(folder string) string {
+// FindDataDir returns the data directory of a PostgreSQL App in the folders of its volumes, or "" if there is not exactly one.
+func FindDataDir(volumes []string) string {
 	const maxDepth = 4 // data_path is usually the root of its volume
-	pattern := folder
-	for range maxDepth {
-		pattern += "/*"
-		switch found, _ := filepath.Glob(pattern + "/pgdata/global/pg_control"); len(found) {
+	for depth := range maxDepth {
+		var found []string
+		for _, folder := range volumes {
+			matches, _ := filepath.Glob(folder + strings.Repeat("/*", depth) + "/pgdata/global/pg_control")
+			found = append(found, matches...)
+		}
+		switch len(found) {
 		case 0:
 		case 1:
 			return filepath.Dir(filepath.Dir(found[0]))

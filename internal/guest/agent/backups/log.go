@@ -24,7 +24,7 @@ import (
 const (
 	// LogInterval is the time between two uploads. Together with the duration of an upload, it is how many writes the loss of all servers can cost.
 	LogInterval = time.Minute
-	// logBackupDelay is the time between two attempts to make the backup that the WAL needs.
+	// logBackupDelay is the time until the second attempt to make the backup that the WAL needs. The delay doubles with each further attempt.
 	logBackupDelay = 30 * time.Minute
 )
 
@@ -175,7 +175,7 @@ func (j *logJob) holdLog(ctx context.Context, raw incus.Instance) (pgwal.Server,
 		state.Off = "pg_wal is a symbolic link"
 	}
 	if state.Off != "" {
-		return server, state, server.DropSlotsExcept(ctx, nil)
+		return server, state, server.DropSlots(ctx)
 	}
 	if state.Slot != 0 && state.Held() <= 2*uint64(state.SegmentSize) { // the usual case needs no further request
 		return server, state, nil
@@ -250,7 +250,7 @@ func (j *logJob) record(ctx context.Context, off string, outcome error) (backup.
 func (p *Process) backUpForLog(ctx context.Context, owner string) error {
 	agents, err := p.readAgents(ctx)
 	since, last := agents.LogStatus(owner).Log.NeedsBackupSince, agents.Statuses()[owner]
-	wasAttempted := last.Began.After(since) && p.Clock.Now().Sub(last.Began) < logBackupDelay
+	wasAttempted := last.Began.After(since) && p.Clock.Now().Sub(last.Began) < max(logBackupDelay, last.Began.Sub(since))
 	if err != nil || since.IsZero() || last.Running || wasAttempted {
 		return err
 	}

@@ -84,13 +84,22 @@ func (all catalogs) withReaches(backups []backup.Snapshot) []backup.Snapshot {
 	return backups
 }
 
+// dataDir returns the data directory in the backup of a PostgreSQL App. It returns "" for other Apps, and if the volume is excluded.
+func (u *uploadJob) dataDir() string {
+	if !u.hasLog {
+		return ""
+	}
+	var folders []string
+	for _, v := range u.manifest.OwnVolumes() {
+		folders = append(folders, path.Join(u.folder, v.Folder))
+	}
+	return archive.FindDataDir(folders)
+}
+
 // replayableTags returns the tag that lets WAL be replayed on the backup of a PostgreSQL App. Without it, the backup can still be restored as it is.
 func (u *uploadJob) replayableTags(clonedAt time.Time) []string {
-	if !u.hasLog {
-		return nil
-	}
-	dataDir := archive.FindDataDir(u.folder)
-	if dataDir == "" { // its volume is excluded
+	dataDir := u.dataDir()
+	if dataDir == "" {
 		return nil
 	}
 	end, err := wal.EndOf(dataDir)
@@ -163,7 +172,7 @@ func (r logRepository) Forget(ctx context.Context, snapshots []string) error {
 }
 
 // fetchLog implements the command `backup fetch-log`; see backup.Agent.FetchLog.
-func (p *Process) fetchLog(ctx context.Context, choiceText, restored, target string, output io.Writer) error {
+func (p *Process) fetchLog(ctx context.Context, choiceText, target string, volumes []string, output io.Writer) error {
 	choice, err := backup.ParseChoice(choiceText)
 	if err = errors.Join(err, p.Machine.CheckMounted(target)); err != nil {
 		return err
@@ -174,7 +183,7 @@ func (p *Process) fetchLog(ctx context.Context, choiceText, restored, target str
 		return p.WithRepository(ctx, func() error {
 			all, err := p.listBackups(ctx, choice.ID)
 			at := slices.IndexFunc(all, func(s backup.Snapshot) bool { return strings.HasPrefix(choice.ID, s.ID) })
-			dataDir := archive.FindDataDir(restored)
+			dataDir := archive.FindDataDir(volumes)
 			if at < 0 || dataDir == "" {
 				return errors.Join(fmt.Errorf("could not find the database of backup %s", choice.ID), err)
 			}

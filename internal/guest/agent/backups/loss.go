@@ -46,8 +46,16 @@ func backupBeforeLoss(s backup.Snapshot, after string, all []backup.Snapshot) st
 		earlier := other.Owner == s.Owner && other.Complete && other.Time.Before(s.Time)
 		return earlier && (after == "" || after == unixSeconds(other))
 	})
-	if at < 0 || 2*(s.Size-s.Logs) >= all[at].Size-all[at].Logs {
+	if at < 0 {
 		return ""
 	}
-	return all[at].ID
+
+	baseline := all[at]
+	if isPostgreSQL := !s.Log.From.IsZero(); isPostgreSQL && baseline.Logs == 0 { // release 025ea623 doesn't record the logs of a single server
+		s.Logs = 0
+	}
+	if 2*(s.Size-s.Logs) >= baseline.Size-baseline.Logs {
+		return ""
+	}
+	return baseline.ID
 }

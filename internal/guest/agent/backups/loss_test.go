@@ -12,11 +12,12 @@ import (
 )
 
 // nightsWith returns the backups of some nights, newest first, with the IDs 1, 2 and so on. Each word is a size, and may end with a letter:
-// a if the user accepts it, n if a new server makes it, u if it has no afterTag, i if it is incomplete, and l if it has 1000 bytes of logs too.
+// a if the user accepts it, n if a new server makes it, u if it has no afterTag, i if it is incomplete, l if it has 1000 bytes of logs too,
+// and p if it is of a PostgreSQL App.
 func nightsWith(words string) (all []backup.Snapshot) {
 	origin := "first"
 	for n, word := range strings.Fields(words) {
-		digits := strings.TrimRight(word, "anuil")
+		digits := strings.TrimRight(word, "anuilp")
 		size, _ := strconv.ParseInt(digits, 10, 64)
 		letter := strings.TrimPrefix(word, digits)
 		if letter == "n" {
@@ -24,11 +25,14 @@ func nightsWith(words string) (all []backup.Snapshot) {
 		}
 
 		s := backup.Snapshot{ID: fmt.Sprint(n + 1), Owner: "shop", Origin: origin, Size: size, Complete: letter != "i"}
-		if letter == "l" {
+		if strings.Contains(letter, "l") {
 			s.Logs = 1000
 			s.Size += s.Logs
 		}
 		s.Time = time.Date(2026, 1, n+1, 3, 30, 0, 0, time.UTC)
+		if strings.Contains(letter, "p") {
+			s.Log.From = s.Time
+		}
 		after, special := map[string]string{"a": noBaseline, "u": ""}[letter]
 		if !special {
 			after = nextBaseline(all, s.Owner, origin, s.Time)
@@ -47,6 +51,8 @@ func TestLossShowsUntilItIsRepairedOrAccepted(t *testing.T) {
 		{"the nights after", "90 100 1 1 2", "2"},
 		{"only the logs of a database shrink", "100l 100", ""},
 		{"its logs hide a loss", "100 1l", "1"},
+		{"PostgreSQL after a backup that has not recorded its logs", "1100 100lp", ""},
+		{"and after one that has", "100lp 1lp", "1"},
 		{"a slow decline", "100 60 40 25", ""},
 		{"the data is back", "100 1 99", ""},
 		{"it is accepted", "100 1 1a 1", ""},

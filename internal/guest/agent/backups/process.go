@@ -131,8 +131,8 @@ func (p *Process) Command(ctx context.Context, args []string, output io.Writer) 
 		return p.fillVolumes(ctx, arguments[0], arguments[1], arguments[2], arguments[3:], output)
 	case name == "upload-log" && len(arguments) == 1: // upload-log OWNER
 		return p.uploadLogNow(ctx, arguments[0])
-	case name == "fetch-log" && len(arguments) == 3: // fetch-log CHOICE RESTORED TARGET
-		return p.fetchLog(ctx, arguments[0], arguments[1], arguments[2], output)
+	case name == "fetch-log" && len(arguments) >= 3: // fetch-log CHOICE TARGET VOLUME...
+		return p.fetchLog(ctx, arguments[0], arguments[1], arguments[2:], output)
 	case len(arguments) == 1 && slices.Contains([]string{"vacant", "compare", "fetch", "publish"}, name): // the steps of restoring a folder
 		return p.transfer(ctx, name, arguments[0], output)
 	}

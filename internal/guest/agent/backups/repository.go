@@ -50,7 +50,11 @@ func (p *Process) listBackups(ctx context.Context, ids ...string) ([]backup.Snap
 
 // listRepository is like listBackups, and also returns the write-ahead logs.
 func (p *Process) listRepository(ctx context.Context, ids ...string) ([]backup.Snapshot, catalogs, error) {
-	text, err := p.restic(ctx, append([]string{"snapshots", "--json", "--no-lock"}, ids...)...)
+	arguments := append([]string{"snapshots", "--json", "--no-lock"}, ids...)
+	text, err := p.restic(ctx, arguments...)
+	if errors.Is(err, errIncomplete) { // an agent may just have deleted an upload of the write-ahead log
+		text, err = p.restic(ctx, arguments...)
+	}
 	if err != nil {
 		return nil, nil, err
 	}

@@ -275,6 +275,8 @@ func (u *uploadJob) runRestic(ctx context.Context, moreTags []string) (savedID s
 	if u.isCluster() && u.sourceSpec.Logs != "" {
 		size := u.sizeOfLogs(path.Join(u.folder, u.manifest.Volumes[0].Folder, u.sourceSpec.Logs))
 		arguments = append(arguments, "--tag", fmt.Sprint(logsTag, size))
+	} else if dataDir := u.dataDir(); dataDir != "" {
+		arguments = append(arguments, "--tag", fmt.Sprint(logsTag, u.sizeOfLogs(path.Join(dataDir, "pg_wal"))))
 	}
 
 	output, err := u.restic(ctx, arguments...)
