@@ -16,6 +16,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
 )
 
 // shell returns a command that runs a line in the configuration's folder, with the command homelabops installed by installCommand.
@@ -192,10 +193,11 @@ func TestOfficialPostgreSQLReturnsToAnyMoment(t *testing.T) {
 }
 
 func TestOfficialLogOfPostgreSQLOutlivesItsFaults(t *testing.T) {
-	s := newStage(t)
-	repository, box := s.restServer(), s.inbox()
+	nas := newStage(t)
+	s := newStageOn(t, lab.Attach(t))
+	repository, box := nas.restServer(), nas.inbox()
 	serve := func(flags string) {
-		s.inside("rest", "echo '"+flags+"' >/flags; kill $(pidof restic-rest-server); sleep 2")
+		nas.inside("rest", "echo '"+flags+"' >/flags; kill $(pidof restic-rest-server); sleep 2")
 	}
 	serve("--append-only")
 	s.incus("profile", "device", "set", "default", "root", "size=4GiB")

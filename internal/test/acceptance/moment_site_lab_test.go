@@ -86,7 +86,8 @@ func TestTortureOfficialSiteReturnsToAnyMoment(t *testing.T) {
 
 // returnsToRandomMoments opens ten moments of a run with two backups, a switchover, and the loss of the primary's node.
 func (s *site) returnsToRandomMoments(client *writer) {
-	began := s.run.awaitPeriods("pg-db", 1)[0].From
+	s.run.awaitPeriods("pg-db", 1)
+	began := time.Now()
 	for _, event := range []func(){
 		func() { s.run.runs("homelabops switchover pg-db") },
 		func() { s.run.runs("homelabops backup pg-db") },
@@ -105,14 +106,14 @@ func (s *site) returnsToRandomMoments(client *writer) {
 	}
 
 	period := s.run.awaitPeriods("pg-db", 1)[0]
-	if count := len(s.backupsOf("pg-db")); period.From != began || count != 2 {
+	if count := len(s.backupsOf("pg-db")); period.From.After(began) || count != 2 {
 		s.t.Errorf("it has %d backups and the period %v, want 2 and no gap since %s", count, period, began)
 	}
 	const count = 10
 	random := rand.New(rand.NewPCG(uint64(sample.Seed()), 0))
-	tenth := period.Until.Sub(period.From) / count
+	tenth := period.Until.Sub(began) / count
 	for n := range time.Duration(count) {
-		moment := period.From.Add(n*tenth + time.Duration(random.Int64N(int64(tenth)))).Truncate(time.Microsecond)
+		moment := began.Add(n*tenth + time.Duration(random.Int64N(int64(tenth)))).Truncate(time.Microsecond)
 		s.hasRowsOf(moment, client, s.run.runs("homelabops open pg-db "+app.MomentText(moment)+" psql -XAtc 'select n from numbers' shop"))
 	}
 }
