@@ -154,4 +154,7 @@ func TestRefusalListsTheLatestBackupOfEachOrigin(t *testing.T) {
 - b3: 2026-01-03 03:30:00 UTC, 2.0 KiB, origin b, its only backup
 - a2: 2026-01-02 03:30:00 UTC, 2.0 KiB, origin a (this server), 2 backups since 2026-01-01
 `)
+	if strings.Contains(err.Error(), "@latest") {
+		t.Errorf("it offers a write-ahead log that no backup has: %v", err)
+	}
 }

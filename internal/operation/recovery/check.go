@@ -49,8 +49,8 @@ func (j *Job) Check(ctx context.Context) ([]inventory.Problem, error) {
 	return slices.Concat(all, j.previewRestore(ctx), j.archiveWarnings()), err
 }
 
-// previewRestore describes what the apply will restore. Except for an incompatible database and a moment without data, errors become warnings, because the same apply may still
-// create or fix the homelabops_backup through which the repository is read.
+// previewRestore describes what the apply will restore. Except for an incompatible database and a moment without data, errors become warnings, because the
+// same apply may still create or fix the homelabops_backup through which the repository is read.
 func (j *Job) previewRestore(ctx context.Context) []inventory.Problem {
 	s := j.groupState()
 	all, err := j.previewVolumeRestore(ctx, s)

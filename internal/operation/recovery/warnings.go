@@ -69,7 +69,8 @@ func (s groupState) restoreWarnings(opened *openedBackup, t warningTitles) []inv
 			others = append(others, inventory.Warning(t.folder, "backup %s has folder %s, which is not in backup.folders", opened.snapshot.ID, folder.Path))
 		}
 	}
-	if newest := opened.newest; newest.Time.After(opened.snapshot.Time) && newest.Time.After(opened.dataTime()) { // backup.restore may still hold the ID from an earlier restore
+	// backup.restore may still hold the ID from an earlier restore.
+	if newest := opened.newest; newest.Time.After(opened.snapshot.Time) && newest.Time.After(opened.dataTime()) {
 		others = append(others, inventory.Warning(t.newer, "it gets backup %s, but the newest is %s (%s, origin %s)",
 			opened.snapshot.ID, newest.ID, backup.When(newest.Time), newest.Origin))
 	}

@@ -255,7 +255,8 @@ func TestOfficialLogOfPostgreSQLOutlivesItsFaults(t *testing.T) {
 	hasNoWarning(t, l.run.applies(l.config("17.6", backedUp())))
 
 	t.Log("the manual's clean-up of an append-only repository keeps the moments")
-	l.inside(theAgent, strings.ReplaceAll(fromPage(t, "docs/guides/point-in-time.md", "If the repository is append-only", "shell"), "restic ", "backup restic "))
+	cleanUp := fromPage(t, "docs/guides/point-in-time.md", "If the repository is append-only", "shell")
+	l.inside(theAgent, strings.ReplaceAll(cleanUp, "restic ", "backup restic "))
 	l.hasAt(first, 1)
 }
 

@@ -175,7 +175,7 @@ func TestOfficialMomentsOfAClusterOutliveAMajorUpgrade(t *testing.T) {
 
 // primaryIndex returns the number of the primary, as `homelabops status` shows it.
 func (s *site) primaryIndex() string {
-	return partOf(s.t, s.run.runs("homelabops status pg-db"), `pg-db-(\d+)-g\d+ .* primary `)
+	return partOf(s.t, s.run.runs("homelabops status pg-db"), `pg-db-(\d+)-g\d+ \S+ \S+ \S+ primary `)
 }
 
 // TestTortureOfficialCostOfTheLog measures the site with and without a backup, in turns. It checks only what doesn't depend on the machine's speed.

@@ -230,7 +230,8 @@ func (j *logJob) upload(ctx context.Context, primary pgwal.Server, source archiv
 	}
 	j.status.LastSuccess = progress.Until.UTC()
 	j.status.Log = backup.LogStatus{
-		Needed: progress.Last.Start.Page(), NewestWrite: progress.LastCommit.UTC(), NeedsBackupSince: progress.NeedsBackupSince.UTC(), Surplus: progress.Surplus,
+		Needed: progress.Last.Start.Page(), NewestWrite: progress.LastCommit.UTC(),
+		NeedsBackupSince: progress.NeedsBackupSince.UTC(), Surplus: progress.Surplus,
 	}
 	return nil
 }

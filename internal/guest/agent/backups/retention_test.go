@@ -114,7 +114,8 @@ func TestWhatResticDoesToASnapshotIsNoSignOfFailure(t *testing.T) {
 		"incomplete, and rewritten": {"shop", ours, `"files_new": 4, "total_files_processed": 2`, "shop here incomplete"},
 		"of another program":        {"laptop", "", read, ""},
 	} {
-		all, _, err := parseSnapshots(fmt.Appendf(nil, `[{"hostname": %q, "paths": ["/backup/shop"], "tags": [%s], "summary": {%s}}]`, c.host, c.tags, c.summary))
+		all, _, err := parseSnapshots(fmt.Appendf(nil,
+			`[{"hostname": %q, "paths": ["/backup/shop"], "tags": [%s], "summary": {%s}}]`, c.host, c.tags, c.summary))
 		got := ""
 		for _, s := range all {
 			got += s.Owner + " " + s.Origin + " " + s.Outcome()
