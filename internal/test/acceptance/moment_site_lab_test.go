@@ -203,7 +203,7 @@ func TestTortureOfficialCostOfTheLog(t *testing.T) {
 	use := func() (kib, seconds float64) {
 		kib, _ = strconv.ParseFloat(strings.Fields(nas.shows("rest", "du -sk /data"))[0], 64)
 		for _, node := range []string{"m1", "m2", "m3"} {
-			stat := strings.Fields(s.Exec(t, s.project, theAgent+"-"+node, "sh", "-c", "cat /proc/$(pidof -s backup)/stat"))
+			stat := strings.Fields(s.Exec(t, s.project, theAgent+"-"+node, "sh", "-c", `cat /proc/$(pidof backup | tr ' ' '\n' | sort -n | head -n 1)/stat`))
 			for _, field := range stat[13:17] { // utime, stime, cutime and cstime
 				ticks, _ := strconv.ParseFloat(field, 64)
 				seconds += ticks / 100
@@ -220,8 +220,9 @@ func TestTortureOfficialCostOfTheLog(t *testing.T) {
 		return kib - kibBefore
 	}
 
+	use() // fails early if it can't measure
 	withBackup := s.example
-	s.change(partOf(t, s.example, `(?m)^( *backup +=.*)$`), "")
+	s.change("backup        = { to = homelabops_backup.offsite.id, restore = var.restore }", "")
 	var with, without float64
 	for range turns {
 		s.run.apply(s.example)
@@ -230,6 +231,7 @@ func TestTortureOfficialCostOfTheLog(t *testing.T) {
 
 		added := time.Now()
 		s.run.apply(withBackup)
+		time.Sleep(time.Minute) // until the agent's first turn
 		await(t, "the log has a backup", func() bool {
 			time.Sleep(10 * time.Second)
 			return slices.ContainsFunc(s.run.periodsOf("pg-db"), func(p backup.Period) bool { return p.Until.After(added) })
