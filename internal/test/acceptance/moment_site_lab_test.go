@@ -182,7 +182,7 @@ func (s *site) primaryIndex() string {
 func TestTortureOfficialCostOfTheLog(t *testing.T) {
 	const (
 		turns  = 3
-		window = 2 * time.Minute // two uploads
+		window = 5 * time.Minute // the throughput varies within PostgreSQL's interval between two checkpoints
 	)
 	nas := newStage(t)
 	s := newBackedUpSite(t, nas.restServer(), "@every 9000h")
@@ -244,8 +244,8 @@ func TestTortureOfficialCostOfTheLog(t *testing.T) {
 	}
 	t.Logf("the throughput with a backup is %.3f of that without", with/without)
 
-	s.sql("vacuum analyze") // leaves autovacuum nothing to commit
-	time.Sleep(window)
+	s.sql("vacuum analyze")      // leaves autovacuum nothing to commit
+	time.Sleep(2 * time.Minute)  // until that is uploaded
 	const idle = 6 * time.Minute // includes a checkpoint
 	if grown := perHour("idle", idle, func() { time.Sleep(idle) }); grown != 0 {
 		t.Errorf("an idle database has uploaded %.0f KiB", grown)
