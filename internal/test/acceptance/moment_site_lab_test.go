@@ -244,8 +244,9 @@ func TestTortureOfficialCostOfTheLog(t *testing.T) {
 	}
 	t.Logf("the throughput with a backup is %.3f of that without", with/without)
 
-	s.sql("vacuum analyze")      // leaves autovacuum nothing to commit
-	time.Sleep(2 * time.Minute)  // until that is uploaded
+	s.sql("vacuum analyze")     // leaves autovacuum nothing to commit
+	time.Sleep(2 * time.Minute) // until that is uploaded
+
 	const idle = 6 * time.Minute // includes a checkpoint
 	if grown := perHour("idle", idle, func() { time.Sleep(idle) }); grown != 0 {
 		t.Errorf("an idle database has uploaded %.0f KiB", grown)
