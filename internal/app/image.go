@@ -2,6 +2,7 @@ package app
 
 import (
 	"cmp"
+	"slices"
 	"time"
 )
 
@@ -51,4 +52,12 @@ func (t Timing) Or(other Timing) Timing {
 		Interval: cmp.Or(t.Interval, other.Interval), Retries: cmp.Or(t.Retries, other.Retries),
 		StartPeriod: cmp.Or(t.StartPeriod, other.StartPeriod), StartInterval: cmp.Or(t.StartInterval, other.StartInterval),
 	}
+}
+
+// EntrypointWordsIn returns the length of the image's entrypoint if a command line begins with it, and otherwise 0. c may be nil.
+func (c *ImageConfig) EntrypointWordsIn(command []string) int {
+	if c == nil || len(command) < len(c.Entrypoint) || !slices.Equal(command[:len(c.Entrypoint)], c.Entrypoint) {
+		return 0
+	}
+	return len(c.Entrypoint)
 }

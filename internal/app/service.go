@@ -33,6 +33,7 @@ const (
 // Keys of the tags of an instance of a container image.
 const (
 	KeyDockerEnv   = TagPrefix + "dockerenv" // "true" if the provider has created the file /.dockerenv in the instance
+	KeySecrets     = TagPrefix + "secrets"   // for a service: whether a file in the instance lists its secrets; see instance.ListSecrets
 	KeyRestartable = TagPrefix + "own-init"  // "true" if Incus restarts the instance although its program may end, for `restart: on-failure`
 )
 

@@ -19,67 +19,103 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// execFlags holds the flags of `homelabops exec`, which runs a command in a workload's instance, like `docker compose exec`.
+// execFlags holds the flags and arguments of `homelabops exec`, which runs a command in a workload's instance, like `docker compose exec`. `homelabops
+// run` has them too.
 type execFlags struct {
-	user, folder, index string
-	variables           []string
-	noTerminal          bool
+	user, folder, index               string
+	variables                         []string
+	noTerminal, hasInput, hasTerminal bool
+
+	target, command []string // target is NAME [SERVICE]
 }
 
-func execCommand(s *serverOptions) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:               "exec [flags] NAME [SERVICE] [--] COMMAND [ARGUMENT...]",
-		SuggestFor:        []string{"run"},
-		Short:             "Run a command as the service's user, with its folder and variables",
-		Example:           "  homelabops exec shop web sh\n  homelabops exec -T shop db pg_dumpall -U postgres >dump.sql",
-		ValidArgsFunction: s.completeNames(2),
-	}
+func (f *execFlags) addTo(cmd *cobra.Command) {
 	cmd.Flags().SetInterspersed(false) // flags after NAME may belong to the command, so leave them to splitAtDash
-	var f execFlags
 	cmd.Flags().StringVarP(&f.user, "user", "u", "", "run as `USER[:GROUP]`, by name or number")
 	cmd.Flags().StringVarP(&f.folder, "workdir", "w", "", "run in this folder")
 	cmd.Flags().StringArrayVarP(&f.variables, "env", "e", nil, "set a variable: `NAME=VALUE`, or NAME for its value here")
 	cmd.Flags().BoolVarP(&f.noTerminal, "no-tty", "T", false, "give the command no terminal")
 	cmd.Flags().StringVar(&f.index, "index", "", indexUsage)
-	hasInput := cmd.Flags().BoolP("interactive", "i", true, "pass on the input")
-	hasTerminal := cmd.Flags().BoolP("tty", "t", true, "give the command a terminal, if this is one")
+	cmd.Flags().BoolVarP(&f.hasInput, "interactive", "i", true, "pass on the input")
+	cmd.Flags().BoolVarP(&f.hasTerminal, "tty", "t", true, "give the command a terminal, if this is one")
+}
 
-	var target, command []string // target is NAME [SERVICE]; Args sets both for RunE
-	cmd.Args = func(cmd *cobra.Command, words []string) (err error) {
-		target, command, err = splitAtDash(cmd, words)
-		return cmp.Or(err, argsBetween(1, 2)(cmd, target), argsBetween(1, len(words))(cmd, command))
+// split sets f.target and f.command.
+func (f *execFlags) split(cmd *cobra.Command, words []string) (err error) {
+	f.target, f.command, err = splitAtDash(cmd, words)
+	return cmp.Or(err, argsBetween(1, 2)(cmd, f.target))
+}
+
+// findService completes f.target. Without "--", the word after NAME may be either a service or the command. Only the server's list of services can decide
+// that.
+func (f *execFlags) findService(ctx context.Context, on server, words []string) error {
+	if hasDash := len(f.target)+len(f.command) != len(words); hasDash || len(f.command) == 0 {
+		return nil
+	}
+	found, err := on.findReplicas(ctx, f.target[0])
+	if err == nil {
+		f.target, f.command = found.withService(f.target, f.command)
+	}
+	return err
+}
+
+// environment returns the variables of the flag -e.
+func (f *execFlags) environment() map[string]string {
+	all := map[string]string{}
+	for _, text := range f.variables {
+		name, value, isSet := strings.Cut(text, "=")
+		if !isSet {
+			value, isSet = os.LookupEnv(name)
+		}
+		if isSet {
+			all[name] = value
+		}
+	}
+	return all
+}
+
+// attach runs a command with the input and the terminal that the flags ask for, and returns its exit status as an exitCode.
+func (f *execFlags) attach(ctx context.Context, cmd *cobra.Command, on server, instance string, post incus.ExecPost) error {
+	console := incus.Console{In: cmd.InOrStdin(), Out: cmd.OutOrStdout(), Err: cmd.ErrOrStderr()}
+	if !f.hasInput {
+		console.In = strings.NewReader("")
+	}
+	return on.attach(ctx, instance, post, console, f.hasTerminal && !f.noTerminal)
+}
+
+func execCommand(s *serverOptions) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:               "exec [flags] NAME [SERVICE] [--] COMMAND [ARGUMENT...]",
+		Short:             "Run a command as the service's user, with its folder and variables",
+		Example:           "  homelabops exec shop web sh\n  homelabops exec -T shop db pg_dumpall -U postgres >dump.sql",
+		ValidArgsFunction: s.completeNames(2),
+	}
+	var f execFlags
+	f.addTo(cmd)
+	cmd.Args = func(cmd *cobra.Command, words []string) error {
+		return cmp.Or(f.split(cmd, words), argsBetween(1, len(words))(cmd, f.command))
 	}
 
 	cmd.RunE = s.withServer(func(ctx context.Context, on server, words []string) error {
-		// Without "--", the word after NAME may be either a service or the command. Only the server's list of services can decide that.
-		if hasNoDash := len(target)+len(command) == len(words); hasNoDash {
-			found, err := on.findReplicas(ctx, target[0])
-			if err != nil {
-				return err
-			}
-			target, command = found.withService(target, command)
+		if err := f.findService(ctx, on, words); err != nil {
+			return err
 		}
-
-		r, err := on.findReplica(ctx, target, f.index)
+		r, err := on.findReplica(ctx, f.target, f.index)
 		if err != nil {
 			return err
 		}
-		if len(command) == 0 {
+		if len(f.command) == 0 {
 			return fmt.Errorf("usage: %s", cmd.UseLine())
 		}
 		if !r.Running() {
-			return fmt.Errorf("%s is %s, and a command needs a running instance. `logs` and `cp` still work", r.Name, strings.ToLower(r.Status))
+			return fmt.Errorf("%s is %s, and a command needs a running instance. `run`, `logs` and `cp` still work", r.Name, strings.ToLower(r.Status))
 		}
-		post, err := f.request(ctx, on, r, command)
+
+		post, err := f.request(ctx, on, r, f.command)
 		if err != nil {
 			return err
 		}
-
-		console := incus.Console{In: cmd.InOrStdin(), Out: cmd.OutOrStdout(), Err: cmd.ErrOrStderr()}
-		if !*hasInput {
-			console.In = strings.NewReader("")
-		}
-		return on.attach(ctx, r.Name, post, console, *hasTerminal && !f.noTerminal)
+		return f.attach(ctx, cmd, on, r.Name, post)
 	})
 	return cmd
 }
@@ -114,20 +150,10 @@ func (all replicas) withService(target, command []string) (newTarget, newCommand
 
 // request builds the Incus request that runs command with the user, directory and environment of the replica's main process. If the instance uses the
 // launcher (the provider's wrapper that starts the main process), the command runs through the launcher too.
-func (f execFlags) request(ctx context.Context, on server, r replica, command []string) (incus.ExecPost, error) {
+func (f *execFlags) request(ctx context.Context, on server, r replica, command []string) (incus.ExecPost, error) {
 	user := cmp.Or(f.user, r.processUser())
 	launch, hasLauncher := launcher.Parse(r.Config[launcher.Key])
-	post := incus.ExecPost{Command: command, Environment: map[string]string{}}
-	for _, text := range f.variables {
-		name, value, isSet := strings.Cut(text, "=")
-		if !isSet {
-			value, isSet = os.LookupEnv(name)
-		}
-		if isSet {
-			post.Environment[name] = value
-		}
-	}
-
+	post := incus.ExecPost{Command: command, Environment: f.environment()}
 	if !hasLauncher {
 		account, err := on.accountOf(ctx, r, user)
 		post.User, post.Group = uint32(account.UID), uint32(account.GID)

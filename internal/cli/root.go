@@ -90,7 +90,7 @@ by the variables HOMELABOPS_*, or else on this machine.`,
 
 	s := &serverOptions{options: options}
 	onServer := []*cobra.Command{
-		statusCommand(s), logsCommand(s), execCommand(s), cpCommand(s), dfCommand(s), outdatedCommand(s),
+		statusCommand(s), logsCommand(s), execCommand(s), runCommand(s), cpCommand(s), dfCommand(s), outdatedCommand(s),
 		restartCommand(s), backupCommand(s), historyCommand(s), openCommand(s), switchoverCommand(s),
 	}
 	for _, cmd := range onServer {
@@ -103,11 +103,14 @@ by the variables HOMELABOPS_*, or else on this machine.`,
 	return root
 }
 
+// mayBeEmpty is the annotation of a flag for which an empty value has a meaning.
+const mayBeEmpty = "may be empty"
+
 // refuseEmptyFlags returns an error for a flag that is given an empty value. Such a value comes from an unset variable of a script, which must not get
 // the live data in place of a backup, or the default project in place of another.
 func refuseEmptyFlags(cmd *cobra.Command, _ []string) (err error) {
 	cmd.Flags().Visit(func(flag *pflag.Flag) {
-		if flag.Value.String() == "" {
+		if flag.Value.String() == "" && flag.Annotations[mayBeEmpty] == nil {
 			err = fmt.Errorf("--%s is empty. Give it a value, or leave it out", flag.Name)
 		}
 	})

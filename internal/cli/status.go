@@ -71,6 +71,21 @@ func (s server) audit(ctx context.Context, chosen replicas) (problems []string) 
 	return problems
 }
 
+// jobLines describes the runs of a job, with the last output of a run that has failed.
+func jobLines(r monitor.Row) []string {
+	const mostLines = 5
+	lines := []string{fmt.Sprintf("%s: job %s %s.", r.Name, r.Service, r.Job.Text())}
+	if r.Job.LastOutput == "" {
+		return lines
+	}
+
+	output := strings.Split(r.Job.LastOutput, "\n")
+	for _, line := range output[max(len(output)-mostLines, 0):] {
+		lines = append(lines, "  | "+line)
+	}
+	return lines
+}
+
 // roleColumn is the position at which the NODE, ROLE and LAG columns are inserted. They appear only if a database cluster is listed.
 const roleColumn = 5
 
@@ -101,6 +116,9 @@ func printStatus(out io.Writer, o status) error {
 	for _, r := range o.Instances {
 		if text := r.LogText(time.Now()); text != "" {
 			footer = append(footer, r.Name+": "+text+".")
+		}
+		if r.Job != nil {
+			footer = append(footer, jobLines(r)...)
 		}
 	}
 	footer = slices.Compact(footer)

@@ -38,6 +38,11 @@ func (c *Client) AttachInstance(ctx context.Context, name string, post ExecPost,
 	defer streams.close()
 	defer context.AfterFunc(ctx, streams.kill)()
 
+	// Incus forgets an operation five seconds after its end, and a slow reader may need much longer for the rest of the output.
+	watching, stopWatching := context.WithCancel(ctx)
+	defer stopWatching()
+	go op.result(watching) //nolint:errcheck // the operation keeps its final state for exitCode
+
 	go streams.feed(console.In)
 	go streams.drain("control")
 	if console.Window != nil {
@@ -71,7 +76,7 @@ func (c *Client) AttachInstance(ctx context.Context, name string, post ExecPost,
 	code, err := op.exitCode(ctx)
 	if errors.Is(err, ErrCommandNotFound) {
 		var ended struct{ Return int }
-		state, _ := op.peek(ctx)
+		state, _ := op.result(ctx)
 		_ = json.Unmarshal(state.Metadata, &ended) // on failure, err alone is informative enough
 		code = ended.Return
 	}

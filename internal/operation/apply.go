@@ -26,6 +26,7 @@ var applyPhases = []phase{
 	{run: restoreRules},                               // firewall rules that were flushed on the server
 	{run: abandonInstances, scope: clusterStacks},     // keeps the instances on offline and evacuated nodes from serving again
 	{run: retireAbandoned, scope: clusterStacks},      // deletes abandoned instances once their node is back
+	{run: pauseJobs},                                  // waits for running jobs and one-off commands
 	{run: sweepTemporaries},                           // deletes the temporary objects of a killed apply
 	{run: giveUpMove, scope: clusterStacks},           // ends an interrupted move whose old node is lost
 	{run: useKeptImages},                              // the images that an earlier destroy has kept
@@ -50,6 +51,7 @@ var applyPhases = []phase{
 	{run: recordOutcome, afterFailure: true},
 	{run: haltAgain, scope: stacks, afterFailure: true},
 	{run: reclaimAbandoned, scope: clusterStacks, afterFailure: true},
+	{run: resumeJobs, scope: stacks, afterFailure: true},
 	{run: releaseImages},
 	{run: clearHaltedBackup},
 	{run: finishRestore},
@@ -178,6 +180,8 @@ type operation struct {
 	deployment   deploy.Stack  // Goal.Stack.Deployment with the addresses of the new instances
 	links        *deploy.Links // the helper containers that connect the stack's nodes and answer its DNS queries; nil before connectNetwork
 	volumeCopies *move.Copies  // nil unless beginMove has copied volumes
+
+	mayHavePausedJobs bool
 
 	// Only for a stack with shared storage.
 	checkedSharedVolumes []deploy.SharedVolume // set by provideSharedStorage

@@ -96,6 +96,15 @@ func Destroy(ctx context.Context, e *rollout.Engine, removal Removal) (warnings 
 // destroyApps deletes the instances of the Apps. First it saves what a later creation on the same data needs: the images, the volume names and the
 // record of which image builds have run on the data. The volume names are saved only for a stack whose successor takes over the volumes.
 func destroyApps(ctx context.Context, e *rollout.Engine, removal Removal) (warnings app.Warnings, err error) {
+	runs, resume, err := removal.awaitRuns(ctx, e)
+	if err != nil {
+		return nil, err
+	}
+	defer resume() // for the jobs that a failure leaves
+	if err := runs.DiscardOneOffs(ctx); err != nil {
+		return nil, failureBeforeChange(removal.Owner, "end its one-off commands", err)
+	}
+
 	w := removal.readWorkload(ctx, e)
 	warnings, err = keepImages(ctx, e, w, removal.Successor)
 	if err != nil {

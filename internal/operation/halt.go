@@ -36,6 +36,12 @@ func Halt(ctx context.Context, e *rollout.Engine, removal Removal, policy recove
 		return nil, failureBeforeChange(removal.Owner, "prepare its backup", err)
 	}
 
+	_, resume, err := removal.awaitRuns(ctx, e)
+	if err != nil {
+		return nil, err
+	}
+	defer resume()
+
 	for _, a := range slices.Backward(removal.Apps) {
 		more, err := e.Halt(ctx, a.Name, a)
 		warnings = append(warnings, more...)

@@ -21,7 +21,9 @@ type Container struct {
 	Init       bool     // a small init is process 1, instead of the software
 	// PrefersInit is like Init, but set by an App type. It is not hashed.
 	PrefersInit bool
-	Options     launcher.Options
+	// HasNoEntrypoint is set if Command is a service's command, and not its entrypoint. It is not hashed.
+	HasNoEntrypoint bool
+	Options         launcher.Options
 }
 
 // Host is a line of /etc/hosts.

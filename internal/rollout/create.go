@@ -106,6 +106,11 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 	issuer, issues := r.kind.(renderer.Issuer)
 	post := r.post(rep)
 	post.Config = inventory.Patched(post.Config, r.monitoringTags(ctx, rep, post.Config, r.watchOf(ctx, rep, post.Config)))
+	records, err := r.recordsFor(ctx, rep, post.Config)
+	if err != nil {
+		return err
+	}
+	files = append(files, records...)
 	rep.log = logs.In(post.Devices)
 	fills := r.image.IsOCI && rep.volumes.Unused()
 	// Create and start the instance in one request if nothing has to be done in between.
@@ -116,7 +121,6 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 		node = rep.node
 	}
 	devices := settings.Devices(rep.want.Spec, rep.volumes.All())
-	var err error
 	rep.requested.creation, err = container.Create(ctx, r.instances, node, post, devices, rep.deadline)
 	if !errors.Is(err, inventory.ErrExists) {
 		mask.Of(ctx).Created(post.Name)

@@ -19,7 +19,8 @@ import (
 // mayHaveWrongIndexes reports whether a new instance is a PostgreSQL server whose data may come from another image.
 func (r *run) mayHaveWrongIndexes(rep *replica) bool {
 	isPostgreSQL := r.kind.Type().Versions == version.PostgreSQL || (r.image.Config != nil && version.DatabaseOf(r.image.Config.Env).IsPostgreSQL())
-	if !isPostgreSQL || r.plan.Strategy == plan.MajorUpgrade || rep.next.App.Config[app.KeyExitPolicy] == app.MustEnd {
+	isJob := rep.next.App.Container.Options.Job != nil
+	if !isPostgreSQL || r.plan.Strategy == plan.MajorUpgrade || rep.next.App.Config[app.KeyExitPolicy] == app.MustEnd || isJob {
 		return false
 	}
 	old := rep.planned.Current

@@ -13,6 +13,8 @@ func (c Change) roleOf(s ServiceChange) plan.Role {
 	switch {
 	case s.Removed(), network.Lends != "", network.JoinedInstance != "": // with a shared network namespace, the services have one filter
 		return plan.Server
+	case s.compose.IsJob(): // it is paused
+		return plan.Server
 	case compose.IsTunnelImage(s.Want.App.Image):
 		return plan.Tunnel
 	case len(s.Want.App.Ports) > 0, network.NeedsSetup(), s.compose.Database:

@@ -17,6 +17,21 @@ func (s ServiceChange) restartsDependents() bool {
 	return s.compose.Followed || s.compose.Ends == app.MustEnd
 }
 
+// onlyWaits reports whether the service is a job that touches no data during the change. Its new instance runs nothing before the commit, but the
+// provider may have to prepare its volumes.
+func (s ServiceChange) onlyWaits() bool {
+	if s.Removed() || !s.compose.IsJob() || s.mayChangeIDMapping() {
+		return false
+	}
+	if s.existing != nil {
+		return !s.changesMounts()
+	}
+	needsPreparing := func(v renderer.Volume) bool {
+		return v.Common != nil && (len(v.Common.Files) > 0 || v.Common.Folder != "")
+	}
+	return !slices.ContainsFunc(s.Want.App.Volumes, needsPreparing)
+}
+
 // hasData reports whether the service mounts a volume, or can write to a server folder or a network share.
 func (s ServiceChange) hasData() bool { return len(s.Want.App.Volumes) > 0 || s.writesOutsideVolumes() }
 

@@ -52,6 +52,8 @@ func (c Change) whyRestorePoint(s ServiceChange) string {
 	switch {
 	case c.onlyChangesNodes(s):
 		return ""
+	case s.onlyWaits():
+		return ""
 	case s.Removed(), s.Plan.Has(plan.Create, plan.Remove):
 		return "gains or loses a replica"
 	case s.observed().Halted() && !s.StaysStopped(): // it starts again after `running = false`
@@ -118,7 +120,7 @@ func (c Change) rootDiskOf(s ServiceChange) plan.RootDisk {
 	if c.Strategy.Kind != plan.StackRecreate || c.movesData() {
 		return plan.LeaveDisk
 	}
-	if s.Removed() || s.StaysStopped() || s.Plan.Has(plan.Create, plan.Replace) || s.writesData() {
+	if s.Removed() || s.compose.IsJob() || s.StaysStopped() || s.Plan.Has(plan.Create, plan.Replace) || s.writesData() {
 		return plan.LeaveDisk
 	}
 

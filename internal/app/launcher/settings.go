@@ -42,6 +42,10 @@ type Settings struct {
 	Command []string `json:"command"`
 	User    string   `json:"user,omitempty"` // "USER" or "USER:GROUP", by name or ID; empty to keep the user that LXC has chosen
 	Dir     string   `json:"dir,omitempty"`
+	// EntrypointWords is how many words of Command stay if the user gives another command.
+	EntrypointWords int `json:"entrypoint_words,omitempty"`
+	// IsOneOff makes the launcher wait for one command of the subcommand Attach, and stop the container when that has ended.
+	IsOneOff bool `json:"one_off,omitempty"`
 	// Variables holds the environment variables that Incus can't pass: empty ones, those with a line break, and the image's HOME.
 	Variables map[string]string `json:"variables,omitempty"`
 	// DerivedVars lists which of HOME, HOSTNAME and TERM the launcher has to set, because neither the image nor the user sets them.
@@ -51,10 +55,10 @@ type Settings struct {
 	Init        bool     `json:"init,omitempty"`      // the launcher stays process 1, forwards signals, and reaps orphans
 	Daemon      bool     `json:"daemon,omitempty"`    // with Init: the program may move itself to the background
 
-	// StopSignal is the signal that stops the program. It is set in two cases: with RestartOnFailure, so that an exit after this signal causes no
-	// restart, and for a service that joins another service's network and that Incus restarts, so that the launcher can restart it cleanly.
+	// StopSignal is the signal that stops the program. It is set if the launcher has to recognize or send that signal: with
+	// RestartOnFailure, for a job or a one-off command, and for a service that joins another service's network and that Incus restarts.
 	StopSignal string `json:"stop_signal,omitempty"`
-	// StopSeconds is how long the program may take to exit after StopSignal. It is set for a service that joins another service's network.
+	// StopSeconds is how long the program may take to exit after StopSignal. It is set if the launcher sends that signal.
 	StopSeconds int `json:"stop_seconds,omitempty"`
 
 	// BridgeAddress is the server's address on the bridge that eth0 is attached to. It is set if the service also has an interface on the LAN.
@@ -85,7 +89,7 @@ type Settings struct {
 	// stopped one, and fail to move it back.
 	HidesReady bool `json:"hides_ready,omitempty"`
 
-	// An instance keeps its launcher when the provider is upgraded, so the next four fields record which features that launcher supports.
+	// An instance keeps its launcher when the provider is upgraded, so the next five fields record which features that launcher supports.
 	//
 	// TakesTurns is set if the launcher has the subcommand Check, with which the health gate and the watcher take turns at the health check.
 	TakesTurns bool `json:"takes_turns,omitempty"`
@@ -95,6 +99,8 @@ type Settings struct {
 	HoldsRelays bool `json:"holds_relays,omitempty"`
 	// HeedsHold is set if the watcher obeys HoldKey.
 	HeedsHold bool `json:"heeds_hold,omitempty"`
+	// RunsOneOffs is set if the launcher obeys IsOneOff.
+	RunsOneOffs bool `json:"runs_one_offs,omitempty"`
 	Options
 }
 
@@ -126,6 +132,8 @@ type Options struct {
 	Network Network `json:"network,omitzero"`
 	// Docker is set if the service mounts Docker's socket.
 	Docker Docker `json:"docker,omitzero"`
+	// Job is set if the program runs only at scheduled times or on request.
+	Job *Job `json:"job,omitempty"`
 }
 
 // Hook is a command that runs next to the main process, after its start or before its stop. Empty fields default to the values in Settings.
@@ -145,7 +153,13 @@ const (
 	// Drain waits up to the given number of seconds for the instance's open requests to finish, and prints how many are left. Meanwhile,
 	// it makes clients close their keep-alive connections. It is for instances with Settings.HasWatcher.
 	Drain = "drain"
+	// Attach runs its arguments, or else the program, as a run of a job or of a one-off container. Unlike with Exec, the container's process 1 knows
+	// about the command, and ends all of its processes when the client is gone.
+	Attach = "attach"
 )
+
+// NotRun is the exit status of Attach if the command could not begin. `docker run` has the same.
+const NotRun = 125
 
 // NoAnswer is the exit status of Connect if the connection fails.
 const NoAnswer = 3

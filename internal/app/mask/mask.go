@@ -134,6 +134,24 @@ func (m *Mask) Secrets(all map[string]string) {
 	}
 }
 
+// Named is a secret with its name. Its JSON names are stored in containers.
+type Named struct {
+	Name  string `json:"name"`
+	Value string `json:"value"`
+}
+
+// Within returns the secrets, or the parts or encodings of them, that occur in one of the texts. So the result tells nothing that the texts don't.
+func (m *Mask) Within(texts []string) (all []Named) {
+	m.withLock(func() {
+		for _, value := range slices.Sorted(maps.Keys(m.spellings)) {
+			if slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(text, value) }) {
+				all = append(all, Named{m.spellings[value].name, value})
+			}
+		}
+	})
+	return all
+}
+
 // Size limits for a message, in bytes. They are far above the length of the provider's own messages.
 const (
 	maxMessage     = 32 << 10

@@ -6,6 +6,7 @@
 // The same executable has further roles, which its name or its arguments select:
 //   - the watcher, a background process that runs the health checks (watcher.go)
 //   - the network helper, a background process for Compose's network_mode (network_helper.go)
+//   - process 1 of a job or a one-off container, which waits for its runs (scheduler.go, oneoff.go), and their client (attach.go)
 //   - the toolbox, a temporary container in which the provider works on files (toolbox.go)
 //   - the NAT cleaner, which runs on the Incus server itself and looks after published ports (natcleaner.go, serverrules.go)
 //   - the port filter, which closes the control ports of a cluster member (portfilter.go)
@@ -80,7 +81,12 @@ func run(arguments []string) error {
 	case !hasSettings:
 		return fmt.Errorf("%s is not set. Start the launcher with `incus exec`", launcher.Variable)
 	case len(arguments) == 0 && (os.Getpid() == 1 || os.Getppid() == 1): // in a restricted Incus project, LXC's own init is process 1
+		if settings.IsOneOff {
+			return runOneOff(settings)
+		}
 		return start(settings)
+	case len(arguments) > 0 && arguments[0] == launcher.Attach:
+		attach(settings, arguments[1:])
 	case len(arguments) > 1 && arguments[0] == launcher.Exec:
 		return execCommand(settings, arguments[1:])
 	case len(arguments) > 2 && arguments[0] == launcher.Check:
@@ -128,6 +134,37 @@ func start(s launcher.Settings) error {
 	}
 
 	delayCrashLoop()
+	if err := prepare(s, mountErr); err != nil {
+		return err
+	}
+	if s.Job != nil {
+		return runScheduler(s)
+	}
+	if s.HasWatcher && s.HeedsHold {
+		if err := awaitHold(hasWatcher); err != nil {
+			return err
+		}
+	}
+
+	_ = os.WriteFile(preparedFile, nil, 0o644) // like Mkdir above, this fails without root, and runHook doesn't wait for the file then
+	// A command that drops capabilities must not be process 1, or every later `incus exec` would lack them too.
+	s.Init = s.Init || (os.Getpid() == 1 && launcher.DropsCapabilities(s.Command, lookupIn(s.Dir)))
+
+	// Either the launcher stays the program's parent, to restart it or to act as init, or the program replaces the launcher (after the switch).
+	switch staysParent := s.RestartOnFailure || s.Init; {
+	case staysParent && launcher.NeedsProcess1(s.Command, lookupIn(s.Dir)): // not possible: the image's own init system must be process 1
+	case s.RestartOnFailure:
+		return restartOnFailure(append([]string{launcher.Path, launcher.Exec}, s.Command...), s.StopSignal)
+	case s.Daemon:
+		return execCommand(s, append([]string{launcher.Path, daemonInitCommand}, s.Command...))
+	case s.Init:
+		return execCommand(s, append([]string{launcher.Path, initCommand}, s.Command...))
+	}
+	return execCommand(s, s.Command)
+}
+
+// prepare sets up the network, the mounts and the files that the program expects. mountErr is the result of mountNestedDisks.
+func prepare(s launcher.Settings, mountErr error) error {
 	if os.Getuid() == 0 { // in a restricted Incus project, the launcher starts as the program's user instead
 		if err := errors.Join(mountErr, prepareNetwork(s), prepareFiles(s)); err != nil {
 			return err
@@ -162,28 +199,7 @@ func start(s launcher.Settings) error {
 			return fmt.Errorf("could not close the input: %w", err)
 		}
 	}
-
-	if s.HasWatcher && s.HeedsHold {
-		if err := awaitHold(hasWatcher); err != nil {
-			return err
-		}
-	}
-
-	_ = os.WriteFile(preparedFile, nil, 0o644) // like Mkdir above, this fails without root, and runHook doesn't wait for the file then
-	// A command that drops capabilities must not be process 1, or every later `incus exec` would lack them too.
-	s.Init = s.Init || (os.Getpid() == 1 && launcher.DropsCapabilities(s.Command, lookupIn(s.Dir)))
-
-	// Either the launcher stays the program's parent, to restart it or to act as init, or the program replaces the launcher (after the switch).
-	switch staysParent := s.RestartOnFailure || s.Init; {
-	case staysParent && launcher.NeedsProcess1(s.Command, lookupIn(s.Dir)): // not possible: the image's own init system must be process 1
-	case s.RestartOnFailure:
-		return restartOnFailure(append([]string{launcher.Path, launcher.Exec}, s.Command...), s.StopSignal)
-	case s.Daemon:
-		return execCommand(s, append([]string{launcher.Path, daemonInitCommand}, s.Command...))
-	case s.Init:
-		return execCommand(s, append([]string{launcher.Path, initCommand}, s.Command...))
-	}
-	return execCommand(s, s.Command)
+	return nil
 }
 
 // awaitStop idles instead of starting the program, in an instance that its stack has abandoned: while the node was offline, the stack

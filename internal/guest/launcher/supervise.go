@@ -31,11 +31,14 @@ type supervisor struct {
 }
 
 // supervise runs a command as a child process, and returns when the child has exited.
-func supervise(command []string) (*supervisor, error) {
+func supervise(command []string) (*supervisor, error) { return superviseWith(command, nil) }
+
+// superviseWith is like supervise, with attributes for the child process.
+func superviseWith(command []string, attributes *syscall.SysProcAttr) (*supervisor, error) {
 	s := &supervisor{signals: make(chan os.Signal, 256), forwarded: map[syscall.Signal]bool{}}
 	signal.Notify(s.signals)
 	return s, resolveAndRun(command, func(path string, command []string) error {
-		child, err := syscall.ForkExec(path, command, &syscall.ProcAttr{Env: os.Environ(), Files: []uintptr{0, 1, 2}})
+		child, err := syscall.ForkExec(path, command, &syscall.ProcAttr{Env: os.Environ(), Files: []uintptr{0, 1, 2}, Sys: attributes})
 		if err == nil {
 			s.await(child)
 		}

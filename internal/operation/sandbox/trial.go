@@ -45,8 +45,8 @@ type trial struct {
 	unsealableApps    []string          // the Apps whose settings could break the isolation
 }
 
-// prepareTrial reads the state of the server, and builds the requests for the sandbox. It leaves out stopped services and Apps without replicas, and
-// changes nothing on the server.
+// prepareTrial reads the state of the server, and builds the requests for the sandbox. It leaves out jobs, stopped services and Apps without
+// replicas, and changes nothing on the server.
 func (s Sandbox) prepareTrial(ctx context.Context) (t *trial, err error) {
 	e, owner := s.Engine, rollout.OwnerOf(s.Wants)
 	var stopped []string
@@ -55,7 +55,9 @@ func (s Sandbox) prepareTrial(ctx context.Context) (t *trial, err error) {
 			stopped = append(stopped, "the stopped service "+want.App.Config[app.KeyService])
 		}
 	}
-	s.Wants = slices.DeleteFunc(slices.Clone(s.Wants), func(want plan.Request) bool { return len(want.ReplicaList()) == 0 || want.Stopped })
+	s.Wants = slices.DeleteFunc(slices.Clone(s.Wants), func(want plan.Request) bool {
+		return len(want.ReplicaList()) == 0 || want.Stopped || want.App.Container.Options.Job != nil
+	})
 	if len(s.Wants) == 0 {
 		return nil, inventory.Refusal("a sandbox would have nothing to start. Remove rehearse and drill_every").Err
 	}

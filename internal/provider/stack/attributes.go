@@ -15,6 +15,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/jobs"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
@@ -62,6 +63,10 @@ func serviceStatus(s *stack.Service) string {
 	replicas := replica.Observed(nil, s.Observed, s.Rendered) // nil: without prior values
 	if config, _ := s.Config(); len(replicas) < max(len(config.ReplicaList()), 1) {
 		return replica.Missing
+	}
+
+	if i := s.Observed.First(); i != nil && i.Running() && jobs.IsPausedForUpdate(i.Config) { // an apply was killed, and the next one resumes the job
+		return replica.Unfinished
 	}
 
 	// Setting running = false has stopped some of the instances, but others still run.

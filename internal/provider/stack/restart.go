@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
@@ -19,9 +20,7 @@ import (
 // Restart restarts the given services of a stack in their start order. If services is empty, it restarts all services that should be running. It runs
 // outside an apply, so it uses the configuration that is stored on the instances.
 func Restart(ctx context.Context, c *connection.Connection, name string, services []string) (rollout.RestartResult, error) {
-	r := NewResource().(*Resource)
-	r.Connection = c
-	r.hideSecrets(ctx, nil, nil) // there is neither a state nor a Compose file, so the secrets are read from the instances
+	HideSecrets(ctx, c)
 
 	// Secrets are not stored with the configuration, so a health check that needs one is skipped with a warning.
 	var skippedChecks app.Warnings
@@ -58,7 +57,10 @@ func restartRequests(all stack.Services, chosen []string) (wants []plan.Request,
 		}
 
 		// A service that has completed, such as a database migration, or that is stopped by running = false, is only restarted if the user names it.
-		shouldRun := !s.Ended && !hasRunningFalse
+		// So is a job, because that would cut off its run.
+		i := s.Observed.First()
+		isRunningJob := i != nil && i.Running() && launcher.JobOf(i.Config) != nil
+		shouldRun := !s.Ended && !hasRunningFalse && !isRunningJob
 		selected := slices.Contains(chosen, s.Name) || (len(chosen) == 0 && shouldRun)
 		if !selected {
 			continue

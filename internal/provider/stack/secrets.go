@@ -6,6 +6,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
@@ -24,4 +25,11 @@ func (r *Resource) hideSecrets(ctx context.Context, state *model, d *stack.Draft
 		mask.Of(ctx).Variables(priorVariables)
 		return foundAllSecrets
 	})
+}
+
+// HideSecrets is hideSecrets for a task. That has neither a state nor a Compose file, so the secrets are read from the instances.
+func HideSecrets(ctx context.Context, c *connection.Connection) {
+	r := NewResource().(*Resource)
+	r.Connection = c
+	r.hideSecrets(ctx, nil, nil)
 }

@@ -18,7 +18,7 @@ import (
 
 // Actions returns the constructors of the provider's Terraform actions.
 func Actions() []func() action.Action {
-	return []func() action.Action{newRestartAction, newBackupAction, newSwitchoverAction}
+	return []func() action.Action{newRestartAction, newBackupAction, newSwitchoverAction, newRunAction}
 }
 
 // taskAction exposes one task as a Terraform action.

@@ -48,13 +48,7 @@ func (r Runner) Restart(ctx context.Context, name string, services []string) (ro
 
 // checkServices returns an error if chosen names a service that the target does not have.
 func (t target) checkServices(chosen []string) error {
-	var all []string
-	for _, raw := range t.instances {
-		if service := raw.Config[app.KeyService]; service != "" {
-			all = append(all, service)
-		}
-	}
-
+	all := t.services()
 	for _, service := range chosen {
 		if !slices.Contains(all, service) {
 			return fmt.Errorf("%s has no service %q. It has: %s", t.name, service, formatChoices(all, t.offlineInstances))

@@ -1,4 +1,4 @@
-// Package task implements the operations that run outside an apply: restart, backup and switchover. They change nothing that Terraform manages. Both
+// Package task implements the operations that run outside an apply: restart, backup, switchover and run. They change nothing that Terraform manages. Both
 // the homelabops command and the provider's Terraform actions call them.
 package task
 
@@ -31,6 +31,10 @@ type Runner struct {
 func NewRunner(c *connection.Connection, progress func(line string)) Runner {
 	var steps connection.StepFilter
 	engine := *c.Engine
+	if engine.Leases != nil { // a task ends soon, so an apply waits for it instead of failing
+		engine.Leases = new(*engine.Leases)
+		engine.Leases.Awaited = true
+	}
 	engine.Log = func(ctx context.Context, message string, fields map[string]any) {
 		if line := steps.LineFor(engine.Clock.Now(), rollout.LogPrefix(ctx), mask.Of(ctx).Message(message), fields); line != "" {
 			progress(line)
@@ -49,6 +53,16 @@ type target struct {
 }
 
 func (t target) isStack() bool { return t.instances[0].Config[app.KeyStack] != "" }
+
+// services returns the service of each instance of a stack.
+func (t target) services() (all []string) {
+	for _, raw := range t.instances {
+		if service := raw.Config[app.KeyService]; service != "" {
+			all = append(all, service)
+		}
+	}
+	return all
+}
 
 func (t target) noun() string {
 	if t.isStack() {

@@ -21,14 +21,14 @@ import (
 const readSecretsTimeout = 30 * time.Second
 
 // LearnSecrets sets the callback that the call's Mask uses before it quotes the output of an instance. The callback fetches the instance and passes it to
-// learn, which must register the instance's secrets and report whether it has found all of them.
+// learn, which must register the instance's secrets and report whether it has found all of them. If it hasn't, the list in a service's container is read.
 func (r *Base) LearnSecrets(ctx context.Context, learn func(context.Context, *incus.Instance) bool) {
 	mask.Of(ctx).LearnWith(func(ctx context.Context, name string) bool {
 		ctx, stop := retry.Detached(ctx, readSecretsTimeout)
 		defer stop()
 
 		raw, _, err := r.Connection.Client.GetInstance(ctx, name)
-		return err == nil && learn(ctx, raw)
+		return err == nil && (learn(ctx, raw) || r.Connection.Engine.Instances().LearnSecrets(ctx, name))
 	})
 }
 

@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"regexp"
@@ -18,9 +19,12 @@ import (
 
 // AllowsHold reports whether the settings of a container let its watcher run as root and read the instance's tags.
 func AllowsHold(s site.Site, spec renderer.Spec) bool {
-	guestAPI := configValue(s, spec, "security.guestapi")
 	setsCommand := lxc.SetsCommand(spec.Config[renderer.RawLXCKey] + "\n" + profileValue(s, renderer.RawLXCKey))
-	return AllowsLowLevel(s) && (guestAPI == "" || app.IsTrue(guestAPI)) && !setsCommand
+	return AllowsLowLevel(s) && hasGuestAPI(s, spec) && !setsCommand
+}
+
+func hasGuestAPI(s site.Site, spec renderer.Spec) bool {
+	return app.IsTrue(cmp.Or(configValue(s, spec, "security.guestapi"), "true"))
 }
 
 // HasWatcher reports whether a new container gets a watcher.

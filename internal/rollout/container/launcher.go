@@ -2,6 +2,7 @@ package container
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"path"
@@ -16,6 +17,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lxc"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // This file decides whether a new container starts through the launcher (see the package comment), builds the launcher's settings, and produces the
@@ -53,6 +55,10 @@ func (s *Setup) checkLauncher(spec renderer.Spec) error {
 	switch size := len(launcher.Variable + "=" + settings.Text()); {
 	case usesLauncher && size > launcher.MaxText:
 		return tooLarge("the command, with the hooks and the variables that have line breaks,", size)
+	case !usesLauncher && settings.Job != nil:
+		return fmt.Errorf("a job needs the launcher, but %s", why)
+	case settings.Job != nil && !hasGuestAPI(s.Site, spec):
+		return errors.New("a job learns through Incus's guest API that an update is in progress. Remove security.guestapi = false")
 	case !usesLauncher && len(settings.Shares) > 0:
 		return fmt.Errorf("a volume on NFS or SMB needs the launcher, but %s", why)
 	case !usesLauncher && len(settings.Docker.Paths) > 0:
@@ -84,6 +90,11 @@ var shells = []string{"sh", "bash", "ash", "dash", "zsh"}
 func (s *Setup) launcherSettings(spec renderer.Spec) launcher.Settings {
 	c := spec.Container
 	settings := launcher.Settings{Command: s.commandLine(spec), Variables: map[string]string{}, Options: c.Options}
+	settings.EntrypointWords, settings.RunsOneOffs = s.entrypointWords(spec), true
+	if c.Options.Job != nil { // the launcher starts as root and stops the program itself, even in a restricted project
+		settings.User, settings.StopSignal = s.launcherUser(spec), s.stopSignal(spec)
+		settings.StopSeconds = int(cmp.Or(s.App.Lifecycle.StopTimeout, retry.StopTimeout).Seconds())
+	}
 	settings.Shares = withoutMountOptions(settings.Shares)
 	settings.AwaitsAddress = !s.Site.Server.HasExtension(fixedStartExtension) && s.networks.gateway != ""
 	s.addDefaultVariables(spec, &settings)
@@ -143,11 +154,14 @@ func (s *Setup) addWatcher(spec renderer.Spec, settings *launcher.Settings) {
 	if app.IsAgent(s.App.Config) {
 		return
 	}
+	settings.HeedsFence = s.App.IsService() // it won't start the program if the stack was moved elsewhere while this node was offline
+	if settings.Job != nil {                // a job has no health check and no clients
+		return
+	}
 
 	settings.HasWatcher = true
-	// An instance keeps its launcher when the provider is upgraded, so the next three fields tell later applies what this launcher can do.
-	settings.TakesTurns = true              // it keeps an update's health check and the watcher's from running at the same time
-	settings.HeedsFence = s.App.IsService() // it won't start the program if the stack was moved elsewhere while this node was offline
+	// An instance keeps its launcher when the provider is upgraded, so the next two fields tell later applies what this launcher can do.
+	settings.TakesTurns = true // it keeps an update's health check and the watcher's from running at the same time
 	settings.HeedsHold = true
 	settings.HaltSignal = s.stopSignal(spec)
 	// Don't report an instance as ready if an evacuation may move it: `incus cluster restore` would mistake it for a stopped one, and not move it back.
@@ -229,6 +243,10 @@ func (s *Setup) configureLauncher(spec renderer.Spec, config map[string]string) 
 	// instance if that key has a command that LXC can't pass.
 	if !AllowsLowLevel(s.Site) || !lxc.CanPass(settings.Command) {
 		config[renderer.CommandKey] = cmp.Or(spec.Config[renderer.CommandKey], launcher.Path)
+	}
+
+	if settings.Job != nil && !AllowsLowLevel(s.Site) { // only root may use the guest API
+		config["oci.uid"], config["oci.gid"] = "0", "0"
 	}
 
 	lines := []string{lxc.MainProcess([]string{launcher.Path})}

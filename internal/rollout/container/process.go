@@ -79,6 +79,18 @@ func (s *Setup) commandLine(spec renderer.Spec) []string {
 	return command
 }
 
+// entrypointWords returns how many words of the command line stay if `homelabops run` gives another command. The `command` of an App is its whole
+// command line, so only a service has an entrypoint of its own.
+func (s *Setup) entrypointWords(spec renderer.Spec) int {
+	switch c := spec.Container; {
+	case c.HasNoEntrypoint:
+		return 0
+	case len(c.Command) > 0 && s.App.IsService():
+		return len(c.Command)
+	}
+	return s.Image.Config.EntrypointWordsIn(s.commandLine(spec))
+}
+
 // stopSignal returns the signal that stops the container: the user's, else the App type's, else the image's, else SIGTERM.
 //
 // Process 1 is normally the launcher, the provider's wrapper around the program. A container that can't use the launcher gets LXC's init instead, unless

@@ -30,7 +30,7 @@ type Leases struct {
 	Wait time.Duration
 	// Holder identifies who is running this process. Other runs show it in their error if they find the App locked.
 	Holder string
-	// Awaited makes other runs wait for the locks of this process, whatever their Wait. It is for a backup, which holds them only for a moment.
+	// Awaited makes other runs wait for the locks of this process, whatever their Wait. It is for backups and tasks, which soon release them.
 	Awaited bool
 	// Clock is the local clock; nil for the system's. A fake clock must advance by itself, not only in Sleep.
 	Clock retry.Clock

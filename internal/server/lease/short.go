@@ -12,8 +12,9 @@ import (
 )
 
 const (
-	shortLockDuration = 20 * time.Second
-	shortLockWait     = 90 * time.Second // much longer than it takes for the lock of a killed run to expire
+	// ShortDuration is how long a lock that is held for only a few requests lasts without being renewed.
+	ShortDuration = 20 * time.Second
+	shortLockWait = 90 * time.Second // much longer than it takes for the lock of a killed run to expire
 )
 
 // WithShortLock calls write while holding the lock of an object that Apps of all projects share, such as a listen address. kind and id identify the
@@ -27,7 +28,7 @@ func (l *Leases) WithShortLock(ctx context.Context, project, kind, id string, wr
 	}
 
 	short := *l
-	short.Duration, short.Wait = min(cmp.Or(l.Duration, DefaultDuration), shortLockDuration), max(l.Wait, shortLockWait)
+	short.Duration, short.Wait = min(cmp.Or(l.Duration, DefaultDuration), ShortDuration), max(l.Wait, shortLockWait)
 	name, runID := NameOf(kind, id), rand.Text()
 
 	// Locks are normally stored in l.Project or in DefaultProject. A client without access to DefaultProject stores the lock in the project that is

@@ -88,12 +88,12 @@ func Attach(target site.Site, config map[string]string, devices map[string]map[s
 }
 
 // mayRotate reports whether an instance keeps its own log short, and so gets write access to its log volume. That is the job of the watcher, a process of
-// the launcher (the provider's wrapper around the container's program). A privileged container never gets write access: its root user is the server's
-// root, and could replace the files that the hooks use.
+// the launcher (the provider's wrapper around the container's program), or of a job's launcher. A privileged container never gets write access: its root
+// user is the server's root, and could replace the files that the hooks use.
 func mayRotate(target site.Site, config map[string]string) bool {
 	expanded, _ := target.Expand(renderer.Spec{Config: config})
 	settings, _ := launcher.Parse(config[launcher.Key])
-	return settings.HasWatcher && !app.IsTrue(expanded["security.privileged"])
+	return (settings.HasWatcher || settings.Job != nil) && !app.IsTrue(expanded["security.privileged"])
 }
 
 // rootPool returns the storage pool of an instance's root disk, which may come from a profile.

@@ -14,6 +14,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
@@ -51,8 +52,9 @@ func IsVolumeOf(owner, name string) bool {
 	return strings.HasPrefix(name, sandbox) || volume.IsPartialOf(owner, name) || volume.IsPartialOf(sandbox, name)
 }
 
-// anyInstance matches the start of the name of any sandbox instance or toolbox. ToolboxName("") is the prefix that all toolboxes share.
-var anyInstance = regexp.MustCompile(`^(sandbox-[0-9a-f]{8}|` + ToolboxName("") + `)`)
+// anyInstance matches the start of the name of any sandbox instance, toolbox or container of `homelabops run`. ToolboxName("") is the prefix
+// that all toolboxes share.
+var anyInstance = regexp.MustCompile(`^(sandbox-[0-9a-f]{8}|` + ToolboxName("") + `|` + app.OneOffPrefix + `)`)
 
 // IsInstance reports whether name is a temporary instance of any owner.
 func IsInstance(name string) bool { return anyInstance.MatchString(name) }

@@ -48,6 +48,9 @@ func isNonServerCommand(command []string) bool {
 
 // RunsNoServer reports whether the service runs something other than the database server in its image, such as a client.
 func (s Service) RunsNoServer(image Image) bool {
+	if s.IsJob() {
+		return true
+	}
 	// The service's own command overrides that of the image.
 	if own := slices.Concat(s.App.Container.Command, s.App.Container.Args); len(own) > 0 {
 		return isNonServerCommand(own)
@@ -86,7 +89,7 @@ func (s Service) WithImage(image Image) (a renderer.App, gate Gate) {
 	a = s.App
 	a.Volumes, a.Config = slices.Clone(a.Volumes), maps.Clone(a.Config)
 	for _, folder := range image.Volumes {
-		if isOnMount(a, folder) || renderer.CheckPath(folder) != nil {
+		if isOnMount(a, folder) || renderer.CheckPath(folder) != nil || s.IsJob() { // in Docker, such a volume doesn't outlast a job's run
 			continue
 		}
 		v := renderer.Volume{Name: freeDeviceName(a, anonymousKey(s.Name, folder)), Path: folder}
@@ -103,6 +106,10 @@ func (s Service) WithImage(image Image) (a renderer.App, gate Gate) {
 	}
 
 	switch {
+	case s.IsJob():
+		a.Health = nil
+		a.IgnoresImageCheck = true
+		gate.Text = describeJob(a.Container.Options.Job)
 	case s.Ends == app.MustEnd: // a job that another service waits for
 		a.Health = nil
 		a.IgnoresImageCheck = true

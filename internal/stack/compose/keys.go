@@ -107,10 +107,6 @@ func (r *reader) noteIgnoredFor(owner, key, hint string) {
 
 // checkProjectKeys rejects or notes the top-level keys that the provider doesn't honour. It only checks the networks that a service uses.
 func (r *reader) checkProjectKeys() error {
-	if len(asMap(r.rawProject["jobs"])) > 0 {
-		r.noteIgnoredFor("the project", "jobs", "they never run. See "+app.ManualURL+"guides/stack-commands.md#run-a-scheduled-job")
-	}
-
 	used := map[string]bool{}
 	for _, config := range r.project.Services {
 		for name := range config.Networks {

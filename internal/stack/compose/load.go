@@ -34,7 +34,8 @@ import (
 type reader struct {
 	Input
 	*scanner
-	hasIncludes          bool // the project uses include
+	hasIncludes          bool                  // the project uses include
+	jobs                 map[string]writtenJob // the services that the files declare as jobs
 	project              *types.Project
 	rawProject           map[string]any      // the merged Compose files, with variables substituted
 	volumeOrigins        map[string]string   // by volume key: a description such as "the volume data" or "the folder config"
@@ -197,6 +198,9 @@ func (r *reader) parse(ctx context.Context) (err error) {
 	}
 
 	r.rawProject = asMap(mapStrings(r.rawProject, unmarkPWD))
+	if err := r.moveJobsToServices(); err != nil {
+		return err
+	}
 	if err := r.applyOverrides(); err != nil {
 		return err
 	}
@@ -283,7 +287,7 @@ func mapStrings(v any, convert func(string) string) any {
 
 // These patterns extract the key or value that an error message of compose-go is about.
 var (
-	errorPath  = regexp.MustCompile(`\b(?:services|volumes|networks|configs|secrets)(?:\.[\w.-]+|\[[\w.-]+\])+|service "[^"]+"|cycle detected: [\w.-]+`)
+	errorPath  = regexp.MustCompile(`\b(?:services|jobs|volumes|networks|configs|secrets)(?:\.[\w.-]+|\[[\w.-]+\])+|service "[^"]+"|cycle detected: [\w.-]+`)
 	errorKey   = regexp.MustCompile(`additional properties '([^']+)'`)
 	errorValue = regexp.MustCompile(`: ([^:\s]\S*)$`)
 	toKeyPath  = strings.NewReplacer("[", ".", "]", "", `service "`, "services.", `"`, "", "cycle detected: ", "services.")

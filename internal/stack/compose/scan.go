@@ -190,6 +190,9 @@ func (s *scanner) declaredNames(section string) []string {
 
 // locate returns "FILE:LINE" for a key path, or for its nearest ancestor with a known location. It returns "" if there is none.
 func (s *scanner) locate(path string) string {
+	if inJobs, is := strings.CutPrefix(path, "jobs."); is {
+		path = "services." + inJobs
+	}
 	for s.locations[path] == "" && strings.Contains(path, ".") {
 		path = path[:strings.LastIndex(path, ".")]
 	}
@@ -252,6 +255,9 @@ func (w *yamlWalker) visitMapping(n *yaml.Node, path []string, depth int) error 
 			return &Error{w.location(key), fmt.Sprintf("the key %q is already in line %d. Remove one of the two", key.Value, first)}
 		case key.Tag != "!!merge": // an ordinary key
 			here = append(slices.Clip(path), key.Value)
+			if slices.Equal(here, []string{"jobs"}) { // jobs become services; see jobs.go
+				here[0] = "services"
+			}
 			w.locations[strings.Join(here, ".")] = w.location(key)
 		case pair[1].Kind == yaml.SequenceNode: // a merge key with a list of mappings
 			items = pair[1].Content

@@ -39,7 +39,7 @@ func (c *converter) reject(key, format string, args ...any) {
 	if renderer.HasPlaceholder(text) {
 		text = renderer.NamePlaceholders(text) + ". " + secretAdvice
 	}
-	c.errs = append(c.errs, &Error{c.locate("services." + c.config.Name + "." + key), fmt.Sprintf("service %q: %s", c.config.Name, text)})
+	c.errs = append(c.errs, &Error{c.locate("services." + c.config.Name + "." + key), fmt.Sprintf("%s %q: %s", c.noun(), c.config.Name, text)})
 }
 
 // rejectIgnorable is like reject, but adds advice on how to run the service without the setting. entry is the value to list under ignore in the overrides.
@@ -73,7 +73,7 @@ func (r *reader) convert(config types.ServiceConfig) (Service, []error) {
 	}
 
 	for _, read := range []func(){
-		c.checkKeys, c.readImage, c.readProcess, c.readEnvironment, c.readTemplates, c.readDeploy, c.readResources, c.readDevices, c.checkGPU,
+		c.readJob, c.checkKeys, c.readImage, c.readProcess, c.readEnvironment, c.readTemplates, c.readDeploy, c.readResources, c.readDevices, c.checkGPU,
 		c.readNetwork, c.readPorts, c.readLAN, c.readMAC, c.readNetworkSharing, c.readMounts, c.readHealth, c.readLabels, c.readListing,
 		c.noteHostRoutes, c.readOptions, c.readRestart,
 		c.readPage, c.checkDockerHost, c.checkApp,
@@ -112,7 +112,7 @@ func (c *converter) readImage() {
 	}
 
 	c.Database = databaseImage.MatchString(repository)
-	if isNonServerCommand(slices.Concat(c.config.Entrypoint, c.config.Command)) {
+	if c.IsJob() || isNonServerCommand(slices.Concat(c.config.Entrypoint, c.config.Command)) {
 		c.Database = false // the image is used as a client, such as for a dump or a migration
 	}
 }
@@ -135,6 +135,7 @@ func (c *converter) readProcess() {
 	if clearsEntrypoint { // the image's entrypoint must not run, so the Compose command becomes the whole command line
 		process.Command = config.Command
 		process.Args = nil
+		process.HasNoEntrypoint = true
 		if len(config.Command) == 0 {
 			c.reject("entrypoint", "entrypoint is empty, and there is no command. Set one of the two")
 		}

@@ -81,7 +81,8 @@ func (m Move) obstacle(v volume.Stored, instances []incus.Instance, offline []st
 // mayLoseVolumes reports whether a volume may move even though this instance mounts it. That is the case if the instance moves with the stack, or mounts
 // the volume only temporarily, as the provider's temporary containers and agents do.
 func (m Move) mayLoseVolumes(raw incus.Instance) bool {
-	return app.StackOf(raw.Config) == m.Stack || temporary.IsInstanceOf(m.Stack, raw.Name) || raw.Config[app.KeyAgent] != ""
+	return app.StackOf(raw.Config) == m.Stack || temporary.IsInstanceOf(m.Stack, raw.Name) || raw.Config[app.KeyAgent] != "" ||
+		app.OneOffOf(raw.Config).Stack == m.Stack
 }
 
 // checkFreeSpace returns an error if a pool on the node is known to be too small. sizes holds the required bytes, keyed by pool.

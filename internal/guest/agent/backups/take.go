@@ -16,6 +16,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/jobs"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
@@ -151,13 +152,32 @@ func (j *backupJob) lockAndClone(ctx context.Context, owner string) (err error) 
 	if current.isCluster() {
 		return j.cloneSource(ctx)
 	}
-	return j.freezeAndClone(ctx, current)
+	return j.cloneBetweenRuns(ctx, current)
+}
+
+// cloneBetweenRuns calls freezeAndClone when no job or one-off command is running, so that the backup has no half-written dump.
+func (j *backupJob) cloneBetweenRuns(ctx context.Context, w workload) error {
+	project, err := inventory.ReadProject(ctx, j.restoreStore.Reader.Incus, inventory.NoStates) // an apply may have ended just before the locks were taken
+	if err != nil {
+		return err
+	}
+	runs := jobs.OfStack(j.restoreStore.Instances, project, w.owner).WithoutInterrupted()
+	if len(w.apps) > 0 {
+		runs = jobs.OfApps(j.restoreStore.Instances, project, w.apps...)
+	}
+
+	defer runs.Resume(ctx) //nolint:errcheck // the pause also ends by itself
+	if err := runs.PauseFor(ctx, cmp.Or(w.maxPause, restore.DefaultPause)); err != nil {
+		return fmt.Errorf("could not wait for its jobs: %w", err)
+	}
+	return j.freezeAndClone(ctx, w, runs.OneOffs)
 }
 
 var errUnfinishedApply = errors.New("an apply was interrupted, so the data may be between two versions. Run `terraform apply`, without running = false")
 
 // freezeAndClone checks that the workload is in a state that can be backed up, and clones its volumes while its running instances are frozen.
-func (j *backupJob) freezeAndClone(ctx context.Context, w workload) error {
+// oneOffs are the containers of `homelabops run`, which may be gone by now.
+func (j *backupJob) freezeAndClone(ctx context.Context, w workload, oneOffs []incus.Instance) error {
 	live, err := j.restoreStore.ReadLive(ctx, w.owner, w.apps...)
 	if err != nil {
 		return err
@@ -184,6 +204,11 @@ func (j *backupJob) freezeAndClone(ctx context.Context, w workload) error {
 	moment := restore.Moment{Live: live, Purpose: j.self.Purpose(), FreezeTimeout: cmp.Or(w.maxPause, restore.DefaultPause)}
 	for _, raw := range live.Instances {
 		if raw.Running() {
+			moment.Freeze = append(moment.Freeze, raw.Name)
+		}
+	}
+	for _, raw := range oneOffs {
+		if now, _, err := j.restoreStore.Instances.Incus.GetInstance(ctx, raw.Name); err == nil && now.Running() {
 			moment.Freeze = append(moment.Freeze, raw.Name)
 		}
 	}

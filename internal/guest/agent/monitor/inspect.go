@@ -48,6 +48,7 @@ type Row struct {
 	CheckOutput string    `json:"check_output,omitempty"` // output of the last health check, if the instance is unhealthy
 	Role        string    `json:"role,omitempty"`         // the replica's role in a database cluster
 	Lag         *int64    `json:"lag_bytes,omitempty"`    // replication lag of a standby
+	Job         *JobRow   `json:"job,omitempty"`
 	Ports       []string  `json:"ports"`
 	HasBackup   bool      `json:"has_backup"`
 	LastBackup  time.Time `json:"last_backup,omitzero"`
@@ -95,6 +96,7 @@ func Inspect(ctx context.Context, server *incus.Client, checker redundancy.Check
 			row.Health = m.statusOf(ctx, p, inst)
 			member := m.checkResults[inst.Tags.App].cluster.Members[inst.Name] // zero unless the App is a database cluster
 			row.Role, row.Lag = member.Role, member.Lag
+			row.Job = m.jobRow(ctx, inst)
 
 			switch {
 			case crashes[inst.Name] && row.Health == string(launcher.Healthy): // it is too early to tell whether the crashes have stopped

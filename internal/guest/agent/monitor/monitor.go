@@ -58,6 +58,7 @@ type Monitor struct {
 	savedState string                  // the encoded state that was last read or written
 	starts     map[string]startHistory // keyed by the replica's alert subject, such as "replica 0 of web"
 	exits      map[string]exitResult   // keyed by instance name
+	jobs       map[string]jobReading   // keyed by instance name
 	pages      map[string]*pageState   // keyed by instance name
 	disks      map[string]*diskState   // keyed by instance name
 
@@ -77,7 +78,7 @@ func New(secrets backup.Secrets, env Env) *Monitor {
 		env.Checker = NewChecker(env.Incus, env.Clock)
 	}
 	return &Monitor{
-		checkResults: map[string]checkResult{}, failureThreshold: defaultFailureThreshold,
+		checkResults: map[string]checkResult{}, jobs: map[string]jobReading{}, failureThreshold: defaultFailureThreshold,
 		Secrets: secrets, Env: env, receivers: receiversOf(secrets),
 		starts: map[string]startHistory{}, exits: map[string]exitResult{}, launchedAt: map[string]time.Time{}, wasUnhealthy: map[string]bool{},
 	}

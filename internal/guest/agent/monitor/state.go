@@ -68,6 +68,7 @@ const (
 	kindOffline     alertKind = "offline"
 	kindFull        alertKind = "full"
 	kindBackup      alertKind = "backup"
+	kindJob         alertKind = "job"
 	kindIncusDown   alertKind = "silent"
 	kindFirewall    alertKind = "firewall"
 )

@@ -116,6 +116,8 @@ func (m *Monitor) instanceAlert(ctx context.Context, p project, subject string, 
 		return alert, true
 	case status == statusWaitsForDevice, status == statusWaitsForShare:
 		return Alert{Kind: kindDead, Text: i.Name + " " + status, grace: deadGrace}, true
+	case launcher.JobOf(i.Config) != nil:
+		return m.jobAlert(ctx, i)
 	case status == string(launcher.Unhealthy):
 		return Alert{Kind: kindUnhealthy, Text: i.Name + " is unhealthy"}, true
 	case status == statusPageBroken:
@@ -148,6 +150,9 @@ func (m *Monitor) statusOf(ctx context.Context, p project, i *inventory.Instance
 	case i.Running():
 		if waiting := m.waitingStatus(ctx, raw); waiting != "" {
 			return waiting
+		}
+		if launcher.JobOf(i.Config) != nil {
+			return m.jobStatus(ctx, i)
 		}
 		// The monitor's own check of the instance, if it runs one, takes precedence over the health that the instance reports.
 		status := cmp.Or(launcher.Status(m.externalStatus(i)), m.instanceClient().Health(ctx, raw).Status)
