@@ -143,6 +143,7 @@ lint-new: ## run golangci-lint on new code only, with a line limit of 160 column
 
 .PHONY: docs
 docs: ## generate docs/ from the schema, templates/ and examples/
+	go run ./tools/vocabulary internal >internal/app/mask/vocabulary.txt
 	go generate ./internal/provider/typepage
 	tools/docs/generate
 

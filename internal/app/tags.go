@@ -53,6 +53,9 @@ const (
 	KeyOrder       = TagPrefix + "order"        // <key>=<value> pairs: the boot.* keys that the provider has derived from upstreams
 )
 
+// KeyRestarting is on an instance while `homelabops restart` has taken it out of service.
+const KeyRestarting = TagPrefix + "restarting"
+
 // KeyHalted is on an instance that `running = false` has stopped: its previous boot.autostart, or "unset".
 const KeyHalted = TagPrefix + "halted"
 

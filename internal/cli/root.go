@@ -99,8 +99,18 @@ by the variables HOMELABOPS_*, or else on this machine.`,
 		cmd.PersistentPreRunE = refuseEmptyFlags
 		root.AddCommand(cmd)
 	}
-	root.AddCommand(movein.Command(), planCommand(), applyCommand(), nightlyCommand()) // movein.Command is `homelabops init`
+	root.AddCommand(movein.Command(), planCommand(), applyCommand(), nightlyCommand(), versionCommand()) // movein.Command is `homelabops init`
 	return root
+}
+
+func versionCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "version", Short: "Print the version", Args: argsBetween(0, 0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			_, err := fmt.Fprintln(cmd.OutOrStdout(), cmd.Root().Name(), "version", cmd.Root().Version)
+			return err
+		},
+	}
 }
 
 // mayBeEmpty is the annotation of a flag for which an empty value has a meaning.

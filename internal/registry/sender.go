@@ -31,12 +31,14 @@ type sender struct {
 	server    *url.URL
 	userAgent string
 	clock     Clock
+	realm     *lanRealm
 }
 
 // RoundTrip implements http.RoundTripper.
 func (s sender) RoundTrip(request *http.Request) (*http.Response, error) {
 	request = request.Clone(request.Context())
 	request.Header.Set("User-Agent", s.userAgent)
+	s.realm.reveal(request)
 	if request.URL.Host == s.server.Host {
 		// Enforce the configured scheme. The library go-containerregistry 0.22 would choose by the address: it tries plain HTTP for all private
 		// addresses, and only for those.
@@ -80,6 +82,9 @@ func (s sender) send(request *http.Request) (*http.Response, error) {
 
 	response.Body = io.NopCloser(bytes.NewReader(body))
 	response.Request = request
+	if request.URL.Host == s.server.Host {
+		s.realm.hide(response.Header, s.server)
+	}
 	return response, nil
 }
 

@@ -58,7 +58,7 @@ func (c *Client) openSession(ctx context.Context, image Name) (*session, error) 
 		login = &authn.Basic{Username: image.Username, Password: image.Password}
 	}
 	scopes := []string{repository.Scope(transport.PullScope)}
-	authorized, err := transport.NewWithContext(ctx, repository.Registry, login, sender{network, server, c.userAgent, c.clock}, scopes)
+	authorized, err := transport.NewWithContext(ctx, repository.Registry, login, sender{network, server, c.userAgent, c.clock, &lanRealm{}}, scopes)
 	if err != nil {
 		return nil, err
 	}

@@ -20,11 +20,13 @@ import (
 
 // CommonVolume describes a volume that belongs to a stack instead of a single App. All services that refer to it mount the same volume.
 type CommonVolume struct {
-	Owner, Key string   // the name of the stack, and the volume's name within the stack
-	Pool       string   // the storage pool; empty for the default. It is not hashed.
-	Empty      bool     // don't initialize a new volume with the files that the image has at its path
-	Files      []File   // written before each new instance starts, with paths relative to the volume. They are not hashed.
-	Removed    []string // paths of files that are deleted before Files are written
+	Owner, Key string // the name of the stack, and the volume's name within the stack
+	// FormerKey is the Key of a path with characters outside ASCII in releases up to commit 025ea623, under which the volume may exist. It is not hashed.
+	FormerKey string
+	Pool      string   // the storage pool; empty for the default. It is not hashed.
+	Empty     bool     // don't initialize a new volume with the files that the image has at its path
+	Files     []File   // written before each new instance starts, with paths relative to the volume. They are not hashed.
+	Removed   []string // paths of files that are deleted before Files are written
 	// Copied holds the File.Digest of each file that earlier applies have copied into the volume, keyed by path. It reveals whether the software has
 	// modified a file since.
 	Copied map[string]string

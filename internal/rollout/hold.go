@@ -209,7 +209,7 @@ func (r *run) release(ctx context.Context, rep *replica) error {
 
 func (r *run) removeHold(ctx context.Context, instance, description string) error {
 	_, err := retry.Gone(retry.WhileTemporary(ctx, r.Clock, func() error {
-		return r.instances.Tag(ctx, instance, description, map[string]string{launcher.HoldKey: ""})
+		return r.instances.Tag(ctx, instance, description, map[string]string{launcher.HoldKey: "", app.KeyRestarting: ""})
 	}))
 	return failedTo("let the clients of "+instance+" in", err)
 }
@@ -235,11 +235,12 @@ func releaseKept(b *rollback, ctx context.Context) error {
 	return nil
 }
 
-// releaseLeftovers lets the clients of the active instances in, if an interrupted apply hasn't. By now, that apply is committed or rolled back.
+// releaseLeftovers lets the clients of the active instances in, if an interrupted apply or restart hasn't. By now, that apply is committed or
+// rolled back.
 func releaseLeftovers(r *run, ctx context.Context) error {
 	for _, key := range r.seen.Keys() {
 		i := r.seen.Replicas[key].Active
-		if i == nil || i.Unreachable() || i.Config[launcher.HoldKey] == "" {
+		if i == nil || i.Unreachable() || !i.MayLackClients() {
 			continue
 		}
 		if err := r.removeHold(ctx, i.Name, i.Description); err != nil {

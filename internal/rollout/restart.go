@@ -164,7 +164,8 @@ func (r *run) restartOrder(ctx context.Context) ([]*replica, error) {
 		running = r.unhealthyFirst(ctx, running)
 	case len(offline) > 0:
 		return nil, fmt.Errorf("%w: the cluster already lacks %s. Bring its node back first", inventory.ErrOffline, inventory.Joined(offline))
-	case len(stopped) > 0: // only an apply knows how to start a cluster that has lost its quorum
+	case len(stopped) > 1, len(stopped) == 1 && r.replica(stopped[0]).Current.Config[app.KeyRestarting] == "":
+		// Only an apply knows how to start a cluster that has lost its quorum. A restart that was killed has left the quorum intact.
 		return nil, fmt.Errorf("its member %s is stopped. Apply first", r.replica(stopped[0]).Instance)
 	default:
 		var err error
@@ -204,13 +205,16 @@ func (r *run) restartReplica(ctx context.Context, rep *replica) error {
 	if err := context.Cause(ctx); err != nil {
 		return retry.ExplainCancel(err)
 	}
-	if r.hasPeers() {
+	if r.hasPeers() && rep.Current.Running() {
 		if err := r.releaseFromCluster(ctx, rep); err != nil {
 			return err
 		}
 	}
 
-	err := r.stopForRestart(ctx, rep)
+	err := r.markRestarting(ctx, rep, "true")
+	if err == nil {
+		err = r.stopForRestart(ctx, rep)
+	}
 	if err == nil {
 		r.log(ctx, "start "+rep.Instance+" and check its health", app.StepLogFields())
 		var now *inventory.Instance
@@ -224,7 +228,17 @@ func (r *run) restartReplica(ctx context.Context, rep *replica) error {
 	if wasCancelled && rep.requested.stop { // the cancellation may have left the instance stopped
 		err = errors.Join(err, r.instances.Start(ctx, rep.Instance))
 	}
-	return errors.Join(err, r.returnToService(ctx, rep))
+	if returnErr := r.returnToService(ctx, rep); returnErr != nil {
+		return errors.Join(err, returnErr)
+	}
+	return errors.Join(err, r.markRestarting(ctx, rep, ""))
+}
+
+// markRestarting sets app.KeyRestarting, by which the monitor, a plan and the next restart recognize a restart that was killed.
+func (r *run) markRestarting(ctx context.Context, rep *replica, value string) error {
+	return retry.WhileTemporary(ctx, r.Clock, func() error {
+		return r.instances.Tag(ctx, rep.Instance, rep.Current.Description, map[string]string{app.KeyRestarting: value})
+	})
 }
 
 // releaseFromCluster waits until the cluster can tolerate the loss of a member. If that member is the leader, it then transfers the role to another

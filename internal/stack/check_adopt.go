@@ -142,7 +142,7 @@ func (d deployed) checkStale(ctx context.Context, store *volume.Store, uses []ap
 // reading all volumes is slow. The name of such a volume ends with a key that is derived from the folder's path.
 func mayHaveAdopted(volume string, use app.FolderUse) bool {
 	for folder := use.Path; folder != "/"; folder = path.Dir(folder) {
-		if strings.HasSuffix(volume, "-"+compose.VolumeKey(folder)) {
+		if slices.ContainsFunc(compose.KeysOf(folder), func(key string) bool { return strings.HasSuffix(volume, "-"+key) }) {
 			return true
 		}
 	}

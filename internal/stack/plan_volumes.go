@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"cmp"
 	"maps"
 	"path"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
@@ -25,12 +27,18 @@ type volumeKeys struct {
 	exists       map[string]bool   // keyed by Incus name
 	isUnmounted  map[string]bool   // the volumes that exist, but that no service currently mounts
 	byDockerName map[string]string // maps Docker names to Incus names
+	mountedAt    map[string]string // maps APP:PATH to the Incus name of the volume that is mounted there
 }
 
 // knownVolumes returns the volumeKeys for the volumes that the existing services mount.
 func knownVolumes(stack string, all Services) volumeKeys {
-	k := volumeKeys{stack: stack, exists: map[string]bool{}, byDockerName: map[string]string{}}
-	for _, s := range all {
+	k := volumeKeys{stack: stack, exists: map[string]bool{}, byDockerName: map[string]string{}, mountedAt: map[string]string{}}
+	for appName, s := range all {
+		if i := s.Observed.First(); i != nil {
+			for device, mount := range inventory.MountsOf(i.Devices) {
+				k.mountedAt[appName+":"+i.Devices[device]["path"]] = mount.Volume
+			}
+		}
 		maps.Copy(k.byDockerName, s.NamedVolumes)
 		for _, name := range s.Volumes {
 			k.exists[name] = true
@@ -76,6 +84,7 @@ func (b appBuilder) sharedFolderName(key string) string {
 // the plan has assumed. The planned steps stay the same, because a service that starts to mount a volume gets a new instance with either one.
 func (k volumeKeys) withUnmounted(all map[string]volume.Stored) volumeKeys {
 	with := volumeKeys{stack: k.stack, exists: maps.Clone(k.exists), isUnmounted: map[string]bool{}, byDockerName: maps.Clone(k.byDockerName)}
+	with.mountedAt = k.mountedAt
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if k.exists[name] {
 			continue
@@ -93,6 +102,9 @@ func (k volumeKeys) withUnmounted(all map[string]volume.Stored) volumeKeys {
 // incusKeyOf returns the KEY part of the Incus name for v. That is the key of the existing volume with the same Docker name if there is one, and otherwise
 // v.Key.
 func (k volumeKeys) incusKeyOf(v renderer.CommonVolume, project *compose.Project) string {
+	if k.keepsFormerKey(v, project) {
+		return v.FormerKey
+	}
 	if v.Named == "" {
 		return v.Key
 	}
@@ -106,6 +118,29 @@ func (k volumeKeys) incusKeyOf(v renderer.CommonVolume, project *compose.Project
 		return v.Key
 	}
 	return strings.TrimPrefix(name, k.stack+"-")
+}
+
+// keepsFormerKey reports whether the data of v is in a volume that an earlier release has created under v.FormerKey. If the files now have several
+// volumes with that key, the data belongs to the one at the path where it is mounted.
+func (k volumeKeys) keepsFormerKey(v renderer.CommonVolume, project *compose.Project) bool {
+	former := k.stack + "-" + v.FormerKey
+	if v.FormerKey == "" || k.exists[v.Name()] || !k.exists[former] {
+		return false
+	}
+
+	hasRival, isAtItsPath := false, false
+	for _, s := range project.Services {
+		for _, mount := range s.App.Volumes {
+			switch other := mount.Common; {
+			case other == nil:
+			case other.Key == v.Key:
+				isAtItsPath = isAtItsPath || k.mountedAt[s.App.Name+":"+mount.Path] == former
+			case cmp.Or(other.FormerKey, other.Key) == v.FormerKey:
+				hasRival = true
+			}
+		}
+	}
+	return isAtItsPath || !hasRival
 }
 
 // keepsFormerVolume reports whether a Compose volume must stay with the Incus volume for its key (own), although its `name` refers to another volume
@@ -136,6 +171,9 @@ func (b appBuilder) withVolumeSettings(v renderer.Volume) renderer.Volume {
 	common := *v.Common
 	common.Key = b.volumeKeys.incusKeyOf(common, b.Project)
 	common.Pool = settings.Pool
+	if common.Key == common.FormerKey { // the device is named after the key
+		v.Name = strings.Replace(v.Name, v.Common.Key, common.Key, 1)
+	}
 
 	v.Common = &common
 	v.Size = settings.Size

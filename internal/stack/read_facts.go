@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -102,7 +103,7 @@ func (d deployed) isUnfinishedImport(stored volume.Stored) bool {
 // hasAdoptedFolder reports whether the volume has replaced a folder on the server (adopt_folders). The tag app.KeyAdopted holds that folder's path, and the
 // volume is named after it. The name is checked because a copy of such a volume has the same tags.
 func (d deployed) hasAdoptedFolder(stored volume.Stored) bool {
-	isOriginal := stored.Name == stored.Config[app.KeyStack]+"-"+compose.VolumeKey(stored.Config[app.KeyAdopted])
+	isOriginal := slices.Contains(compose.KeysOf(stored.Config[app.KeyAdopted]), strings.TrimPrefix(stored.Name, stored.Config[app.KeyStack]+"-"))
 	return isOriginal && !d.isUnfinishedImport(stored)
 }
 

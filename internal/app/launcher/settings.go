@@ -132,6 +132,8 @@ type Options struct {
 	Network Network `json:"network,omitzero"`
 	// Docker is set if the service mounts Docker's socket.
 	Docker Docker `json:"docker,omitzero"`
+	// Resolver is set if a service with dns or dns_search also resolves the names of other services.
+	Resolver Resolver `json:"resolver,omitzero"`
 	// Job is set if the program runs only at scheduled times or on request.
 	Job *Job `json:"job,omitempty"`
 }

@@ -17,8 +17,9 @@ import (
 // Mask collects secrets, and replaces each of them with ${NAME} in messages. The zero value is ready to use, and a nil *Mask hides nothing.
 type Mask struct {
 	mu           sync.Mutex
-	publicText   string              // all text that was passed to Public
+	public       map[string]bool     // all texts that were passed to Public
 	spellings    map[string]spelling // the strings to hide: every form in which a secret may be printed
+	current      map[string]spelling // caches the result of hidden; nil after a change
 	learn        Learn               // reads the secrets of an existing instance; may be nil
 	knowsSecrets map[string]bool     // by instance name: whether the Mask has all secrets of that instance
 }
@@ -54,37 +55,77 @@ func (m *Mask) withLock(do func()) {
 	do()
 }
 
-// Public registers text that plans show anyway, such as names and paths. Later calls to Variable don't hide a value that occurs in this text.
+// Public registers text that plans show anyway, such as names and paths. The value of a Variable is not hidden if it occurs in this text.
 func (m *Mask) Public(shown ...any) {
-	m.withLock(func() { m.publicText += fmt.Sprintln(shown...) })
+	m.withLock(func() {
+		if m.public == nil {
+			m.public = map[string]bool{}
+		}
+		if text := fmt.Sprintln(shown...); !m.public[text] {
+			m.public[text], m.current = true, nil
+		}
+	})
+}
+
+func (m *Mask) isPublic(value string) bool {
+	for text := range m.public {
+		if strings.Contains(text, value) {
+			return true
+		}
+	}
+	return false
+}
+
+// hidden returns the spellings to hide. Text may have become public after a variable was registered, so that is decided here.
+func (m *Mask) hidden() map[string]spelling {
+	if m.current != nil {
+		return m.current
+	}
+	m.current = map[string]spelling{}
+	for text, s := range m.spellings {
+		if s.guessedFrom == "" || !m.isPublic(s.guessedFrom) {
+			m.current[text] = s
+		}
+	}
+	return m.current
 }
 
 // Secret registers a value that the user has declared to be a secret.
 func (m *Mask) Secret(name, value string) {
-	m.withLock(func() { m.addSecret(name, value) })
+	const isGuess = false
+	m.withLock(func() { m.addSecret(name, value, isGuess) })
 }
 
 // addSecret registers value as a whole. A program may print only a part of it, so addSecret also registers each line, and the right-hand side of each
 // line such as KEY=VALUE.
-func (m *Mask) addSecret(name, value string) {
-	m.addSpellings(name, strings.TrimSpace(value))
+func (m *Mask) addSecret(name, value string, isGuess bool) {
+	guessedFrom := ""
+	if isGuess {
+		guessedFrom = value
+	}
+	m.addSpellings(name, strings.TrimSpace(value), guessedFrom)
 	for line := range strings.Lines(value) {
 		rightSide := line[strings.IndexAny(line, "=:")+1:]
 		for _, part := range []string{strings.TrimSpace(line), strings.Trim(rightSide, "\"' \t\r\n")} {
 			if len(part) >= minPartLength {
-				m.addSpellings(name, part)
+				m.addSpellings(name, part, guessedFrom)
 			}
 		}
 	}
 }
 
 // addSpellings registers all forms in which a program may print value. If a value is registered under several names, the first name is kept.
-func (m *Mask) addSpellings(name, value string) {
+func (m *Mask) addSpellings(name, value, guessedFrom string) {
 	if m.spellings == nil {
 		m.spellings = map[string]spelling{}
 	}
+	m.current = nil
 	for text, s := range spellingsOf(value) {
-		s.name = cmp.Or(m.spellings[text].name, name)
+		known, isKnown := m.spellings[text]
+		s.name = cmp.Or(known.name, name)
+		if !isKnown || known.guessedFrom != "" { // a declared secret stays one
+			s.guessedFrom = guessedFrom
+		}
 		m.spellings[text] = s
 	}
 }
@@ -113,11 +154,8 @@ func (m *Mask) Variable(name, value string, private bool) {
 		return
 	}
 
-	m.withLock(func() {
-		if !strings.Contains(m.publicText, value) {
-			m.addSecret(name, value)
-		}
-	})
+	const isGuess = true
+	m.withLock(func() { m.addSecret(name, value, isGuess) })
 }
 
 // Variables calls Variable for each entry, with private set to false.
@@ -143,9 +181,13 @@ type Named struct {
 // Within returns the secrets, or the parts or encodings of them, that occur in one of the texts. So the result tells nothing that the texts don't.
 func (m *Mask) Within(texts []string) (all []Named) {
 	m.withLock(func() {
-		for _, value := range slices.Sorted(maps.Keys(m.spellings)) {
-			if slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(text, value) }) {
-				all = append(all, Named{m.spellings[value].name, value})
+		occurs := func(value string) bool {
+			return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(text, value) })
+		}
+		hidden := m.hidden()
+		for _, value := range slices.Sorted(maps.Keys(hidden)) {
+			if occurs(value) {
+				all = append(all, Named{hidden[value].name, value})
 			}
 		}
 	})
@@ -161,6 +203,6 @@ const (
 // Message returns text in a form that is safe to show: without control sequences, with the secrets hidden, and limited in length.
 func (m *Mask) Message(text string) string {
 	text = Plain(text)
-	m.withLock(func() { text = hide(text, m.spellings) })
+	m.withLock(func() { text = hide(text, m.hidden()) })
 	return Shorten(shortenLines(text, maxMessageLine), maxMessage)
 }

@@ -1,11 +1,11 @@
 package mask
 
 import (
+	_ "embed"
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -20,9 +20,23 @@ type spelling struct {
 	// isCommonWord is set if the secret is a word that the provider's own messages use, such as "password". It is then hidden only where it looks like a
 	// value. Hiding it everywhere would make the messages unreadable, and would let the reader guess the secret.
 	isCommonWord bool
+	// guessedFrom is the value of the variable that only seems to be a secret. It is not hidden if it turns out to be public.
+	guessedFrom string
 }
 
-var commonWords = strings.Fields("secret secrets password token key default database service stack server backup")
+// vocabulary has the words of the provider's own messages, one on each line. `make docs` updates it.
+//
+//go:embed vocabulary.txt
+var vocabulary string
+
+// isCommonWord reports whether hiding text everywhere would also hide a word of the provider's messages, or a part of one.
+func isCommonWord(text string) bool {
+	text = strings.ToLower(text)
+	if len(text) < minInWordLength {
+		text = "\n" + text + "\n"
+	}
+	return strings.Contains(vocabulary, text)
+}
 
 // spellingsOf returns the forms in which programs may print value. The caller fills in the name.
 func spellingsOf(value string) map[string]spelling {
@@ -35,7 +49,7 @@ func spellingsOf(value string) map[string]spelling {
 
 	all := map[string]spelling{}
 	for _, text := range escaped {
-		all[text] = spelling{hideInWords: len(text) >= minInWordLength, isCommonWord: slices.Contains(commonWords, text)}
+		all[text] = spelling{hideInWords: len(text) >= minInWordLength, isCommonWord: isCommonWord(text)}
 	}
 	if len(value) >= minSecretLength {
 		for _, text := range encodingsOf(value) {

@@ -102,6 +102,7 @@ func buildConfiguration(ctx context.Context, folder string, m machine) (configur
 	}
 	for _, p := range found.projects {
 		r := newResource(p, mounts, m)
+		r.translateOfelia(ofeliaZone(found.projects))
 		r.validate(ctx)
 		r.addBackup()
 		c.resources = append(c.resources, r)

@@ -62,7 +62,7 @@ func newResource(p *project, allMounts []mountInfo, m machine) *resource {
 // skipsAllServices reports whether all services of the project are skipped, as in a project that only manages Docker.
 func (r *resource) skipsAllServices() bool {
 	isKept := func(s compose.InspectedService) bool { return !r.input.Overrides[s.Name].Skip }
-	return len(r.project.Services) > 0 && !slices.ContainsFunc(r.project.Services, isKept)
+	return len(r.project.Services) > 0 && !slices.ContainsFunc(r.project.Services, isKept) && r.composeOverride["jobs"] == nil
 }
 
 // leaveOut adds a comment that explains why a service is not migrated, and which data it leaves behind.

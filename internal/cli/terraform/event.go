@@ -20,9 +20,18 @@ type Event struct {
 
 // Action is an operation on a resource, either planned (Event.Change) or in progress (Event.Hook).
 type Action struct {
-	Action         string
+	Action         actionName
 	Resource       struct{ Addr string }
 	ElapsedSeconds float64 `json:"elapsed_seconds"`
+}
+
+// actionName is what happens to a resource, such as "create". The events of Terraform's actions have an object in its place, which reads as "".
+type actionName string
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (n *actionName) UnmarshalJSON(text []byte) error {
+	_ = json.Unmarshal(text, (*string)(n))
+	return nil
 }
 
 var ephemeralAddress = regexp.MustCompile(`^(module\.[^.\[]+(\[.*\])?\.)*ephemeral\.`)
@@ -30,7 +39,7 @@ var ephemeralAddress = regexp.MustCompile(`^(module\.[^.\[]+(\[.*\])?\.)*ephemer
 // IsChange reports whether the action creates, updates or deletes a resource. Ephemeral resources don't count, although OpenTofu 1.11 plans an action
 // to open each of them.
 func (a Action) IsChange() bool {
-	return !slices.Contains([]string{"read", "noop"}, a.Action) && !ephemeralAddress.MatchString(a.Resource.Addr)
+	return !slices.Contains([]actionName{"read", "noop"}, a.Action) && !ephemeralAddress.MatchString(a.Resource.Addr)
 }
 
 // Output is an output of the root module.

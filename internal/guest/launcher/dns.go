@@ -3,6 +3,8 @@
 package main
 
 import (
+	"cmp"
+	"fmt"
 	"net/netip"
 	"os"
 	"regexp"
@@ -38,21 +40,27 @@ func forwardDNS(own, server netip.Addr, former []netip.Addr) error {
 	var rules [][]byte
 	for _, address := range append([]netip.Addr{dockerDNS}, former...) {
 		if address.Is4() && address != server {
-			rules = append(rules, slices.Concat(
-				loadDestination, equals(address.AsSlice()), loadDestinationPort, equals(portBytes(53)), dnatTo(server)))
+			rules = append(rules, slices.Concat(isQueryFor(address), dnatTo(server)))
 		}
 	}
-	return nftChain{name: "dns", kind: "nat", hook: unix.NF_INET_LOCAL_OUT}.setRules(rules...)
+	return dnsChain.setRules(rules...)
+}
+
+var dnsChain = nftChain{name: "dns", kind: "nat", hook: unix.NF_INET_LOCAL_OUT}
+
+func isQueryFor(server netip.Addr) []byte {
+	return slices.Concat(loadDestination, equals(server.AsSlice()), loadDestinationPort, equals(portBytes(53)))
 }
 
 // writeResolvConf sets up DNS forwarding and writes /etc/resolv.conf. With Settings.DockerDNS, the file lists dockerDNS instead of the bridge's address.
 // Some programs store the name server's address, and the bridge's address changes when the service's networks do.
-func writeResolvConf(s launcher.Settings, own netip.Addr) {
+func writeResolvConf(s launcher.Settings, own netip.Addr) error {
+	search := searchDomains(s)
 	file, _ := os.ReadFile("/etc/resolv.conf")
 	resolvConf := withOnlyNameServer(s.BridgeAddress, string(file)) // BridgeAddress is set only if a LAN interface may have added a second name server
 	server := firstNameServer(resolvConf)
 	if !server.IsValid() || own.IsLoopback() { // DHCP hasn't finished, so Incus has yet to complete the file
-		return
+		return nil
 	}
 
 	var former []netip.Addr
@@ -63,10 +71,17 @@ func writeResolvConf(s launcher.Settings, own netip.Addr) {
 	err := forwardDNS(own, server, former)
 	warnOnError("answer at "+dockerDNS.String(), err)
 
+	if len(s.Resolver.Servers) > 0 { // the user may rely on them to keep queries from the server's name servers
+		if err := cmp.Or(err, startResolver(server, own)); err != nil {
+			return fmt.Errorf("could not use the name servers in dns: %w", err)
+		}
+	}
+
 	if s.DockerDNS && err == nil {
 		resolvConf = withDockerDNS(resolvConf, server)
 	}
-	warnOnError("write /etc/resolv.conf", mountContentOver("/etc/resolv.conf", resolvConf))
+	warnOnError("write /etc/resolv.conf", mountContentOver("/etc/resolv.conf", withSearchDomains(resolvConf, search)))
+	return nil
 }
 
 // withDockerDNS returns the content of a resolv.conf in which dockerDNS replaces server and is the only name server.

@@ -6,6 +6,7 @@
 // The same executable has further roles, which its name or its arguments select:
 //   - the watcher, a background process that runs the health checks (watcher.go)
 //   - the network helper, a background process for Compose's network_mode (network_helper.go)
+//   - the resolver, a background process for Compose's dns (resolver.go)
 //   - process 1 of a job or a one-off container, which waits for its runs (scheduler.go, oneoff.go), and their client (attach.go)
 //   - the toolbox, a temporary container in which the provider works on files (toolbox.go)
 //   - the NAT cleaner, which runs on the Incus server itself and looks after published ports (natcleaner.go, serverrules.go)
@@ -93,6 +94,8 @@ func run(arguments []string) error {
 		return checkForGate(arguments[1], arguments[2:])
 	case len(arguments) == 1 && arguments[0] == networkHelperCommand:
 		return runNetworkHelper(settings)
+	case len(arguments) == 3 && arguments[0] == resolverCommand:
+		return runResolver(settings, arguments[1], arguments[2])
 	case len(arguments) == 1 && arguments[0] == watcherCommand:
 		runWatcher(settings)
 	case len(arguments) == 2 && arguments[0] == launcher.Drain:

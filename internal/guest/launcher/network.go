@@ -78,8 +78,7 @@ func writeNameFiles(s launcher.Settings) error {
 	}
 	warnOnError("write /etc/hosts", err)
 	warnOnError("write /etc/hostname", mountContentOver("/etc/hostname", name+"\n"))
-	writeResolvConf(s, own)
-	return nil
+	return writeResolvConf(s, own)
 }
 
 // fallbackAddress is the address that the container's hostname resolves to if the container has no address.

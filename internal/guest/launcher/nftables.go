@@ -140,5 +140,14 @@ func dnatTo(address netip.Addr) []byte {
 			numberField(unix.NFTA_NAT_REG_ADDR_MIN, unix.NFT_REG_1)))
 }
 
+// dnatToPort changes the destination address and port of a connection.
+func dnatToPort(address netip.Addr, port int) []byte {
+	return slices.Concat(
+		expression("immediate", numberField(unix.NFTA_IMMEDIATE_DREG, unix.NFT_REG_1), dataField(unix.NFTA_IMMEDIATE_DATA, address.AsSlice())),
+		expression("immediate", numberField(unix.NFTA_IMMEDIATE_DREG, unix.NFT_REG_2), dataField(unix.NFTA_IMMEDIATE_DATA, portBytes(port))),
+		expression("nat", numberField(unix.NFTA_NAT_TYPE, unix.NFT_NAT_DNAT), numberField(unix.NFTA_NAT_FAMILY, unix.NFPROTO_IPV4),
+			numberField(unix.NFTA_NAT_REG_ADDR_MIN, unix.NFT_REG_1), numberField(unix.NFTA_NAT_REG_PROTO_MIN, unix.NFT_REG_2)))
+}
+
 // portBytes encodes a 16-bit number in network byte order.
 func portBytes(port int) []byte { return binary.BigEndian.AppendUint16(nil, uint16(port)) }

@@ -29,7 +29,8 @@ var (
 // seal returns the devices that override an App's devices in the sandbox. config and devices must include the entries from the App's profiles. seal also
 // records the features that the sandbox lacks as a result, and whether the App can't be isolated at all.
 func (t *trial) seal(appName string, config map[string]string, devices map[string]map[string]string) map[string]map[string]string {
-	if unsafeLXCSettings.MatchString(config[renderer.RawLXCKey]) || config["raw.qemu"]+config["raw.qemu.conf"] != "" { // RawLXCKey is raw.lxc
+	rawLXC := strings.ReplaceAll(config[renderer.RawLXCKey], launcher.ServerResolvConfLine, "") // the copy of an upstream has the provider's own lines
+	if unsafeLXCSettings.MatchString(rawLXC) || config["raw.qemu"]+config["raw.qemu.conf"] != "" {
 		t.unsealableApps = append(t.unsealableApps, appName)
 	}
 

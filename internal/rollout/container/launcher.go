@@ -266,6 +266,10 @@ func (s *Setup) configureLauncher(spec renderer.Spec, config map[string]string) 
 		lines = append(lines, fmt.Sprintf("lxc.%s = %d", lowPorts, port))
 	}
 
+	if !app.IsAgent(config) && configValue(s.Site, spec, "oci.dns.search") == "" {
+		lines = append(lines, launcher.ServerResolvConfLine)
+	}
+
 	options := spec.Container.Options
 	return slices.Concat(lines, identityLines, s.sharedNetworkLines(spec), lxc.ShareLines(options.Shares), onFailureHookLines(options), s.natLines())
 }

@@ -82,6 +82,11 @@ func restrictedProjectProblems(target site.Site, spec renderer.Spec) []inventory
 			WarningTitle: "Compose keys without effect", Err: fmt.Errorf("%s, which cap_drop and group_add need. To avoid this, %s", cause, lowLevelHint),
 		})
 	}
+	if r := spec.Container.Options.Resolver; len(r.Servers)+len(r.Search) > 0 {
+		all = append(all, inventory.Problem{
+			WarningTitle: "Compose keys without effect", Err: fmt.Errorf("%s, which dns and dns_search may need. To avoid this, %s", cause, lowLevelHint),
+		})
+	}
 	if slices.ContainsFunc(spec.Files, func(f renderer.File) bool { return f.ReadOnly }) {
 		all = append(all, inventory.Problem{
 			WarningTitle: "Compose keys without effect",

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
@@ -57,12 +58,17 @@ func withExchangedVolumes(raw *incus.Instance, devices map[string]map[string]str
 // WasInterrupted reports whether the App shows traces of an apply that did not finish. The App must come from the server, not from Terraform's state.
 func (a App) WasInterrupted() bool {
 	for _, r := range a.Replicas {
-		// An update turns off the automatic restarts of an old instance before it stops and suspends that instance.
-		stopping := r.Active != nil && (r.Active.Suspended || r.Active.RestartsPaused)
+		// An update turns off the automatic restarts of an old instance before it stops and suspends that instance. So does a restart.
+		stopping := r.Active != nil && (r.Active.Suspended || (r.Active.RestartsPaused && r.Active.Config[app.KeyRestarting] == ""))
 		if stopping || r.Candidate != nil || len(r.Retired) > 0 {
 			return true
 		}
 	}
 	hasUnfinishedCommit := len(a.Pending) > 0
 	return a.Journal != nil || hasUnfinishedCommit || len(a.RestoredMembers()) > 0
+}
+
+// MayLackClients reports whether an interrupted apply or restart has not let the instance's clients in again.
+func (i *Instance) MayLackClients() bool {
+	return i.Config[launcher.HoldKey] != "" || i.Config[app.KeyRestarting] != ""
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
@@ -29,6 +30,9 @@ func ReadProject(ctx context.Context, server Lister, states States) (Project, er
 	instances, err := server.GetInstances(ctx, incus.InstancesFilter{NoState: states != AllStates})
 	if err != nil {
 		return Project{}, fmt.Errorf("could not list the instances: %w", err)
+	}
+	for _, raw := range instances { // messages name other workloads, and a shared env file may have these names too
+		mask.Of(ctx).Public(raw.Name, raw.Config[app.KeyService])
 	}
 	return splitAbandoned(ctx, server, instances)
 }

@@ -152,7 +152,7 @@ func FindDrift(a inventory.App, rendered map[string]Rendered) {
 			if i == replica.Active && i.Config[app.KeyPendingReturn] != "" { // an apply must finish the return
 				i.Drift = append(i.Drift, app.KeyPendingReturn)
 			}
-			isStillHeld := i == replica.Active && i.Config[launcher.HoldKey] != "" // an interrupted apply hasn't let its clients in again
+			isStillHeld := i == replica.Active && i.MayLackClients()
 			if slices.Contains(wrongPorts, i) || i.LacksRules || isStillHeld {
 				i.Drift = append(i.Drift, "ports")
 			}

@@ -104,7 +104,7 @@ func (c *converter) addAdopted(m mount, source, folder string) {
 	key := VolumeKey(folder)
 	m.Volume = &types.ServiceVolumeVolume{Subpath: strings.TrimPrefix(source, folder)}
 	c.volumeFolders[key] = folder
-	c.addVolume(m, key, "the server's "+folder, renderer.CommonVolume{Empty: true, Folder: folder})
+	c.addVolume(m, folder, "the server's "+folder, renderer.CommonVolume{Empty: true, Folder: folder})
 }
 
 // addAdoptedBelow handles a mount of source, a server folder that is not a volume, but may contain folders that are. Through this mount, the service

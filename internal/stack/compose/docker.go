@@ -52,6 +52,13 @@ type Incompatibility struct {
 	IsNeedless bool
 }
 
+var ofeliaImage = imagePattern(`ofelia`)
+
+// IsOfelia reports whether an image is that of the scheduler Ofelia.
+func IsOfelia(image string) bool { return ofeliaImage.MatchString(image) }
+
+const useJobs = "write what it runs as jobs (" + app.ManualURL + "guides/jobs.md)"
+
 var incompatibleImages = []struct {
 	images *regexp.Regexp
 	Incompatibility
@@ -75,10 +82,8 @@ var incompatibleImages = []struct {
 		imagePattern(`gitlab-runner|act_runner|(forgejo|gitea)/runner|woodpecker-agent|drone-runner-docker|github-runner|pterodactyl/wings`),
 		Incompatibility{"creates containers", "run it on a virtual machine with Docker", false},
 	},
-	{imagePattern(`sablier|ofelia|docker-crontab`), Incompatibility{
-		"starts containers, or commands in them",
-		"run its jobs as services of their stacks (" + app.ManualURL + "guides/stack-commands.md#run-a-scheduled-job)", false,
-	}},
+	{ofeliaImage, Incompatibility{"runs commands in containers", useJobs, true}},
+	{imagePattern(`sablier|docker-crontab`), Incompatibility{"starts containers, or commands in them", useJobs, false}},
 	{
 		imagePattern(`nginx-proxy|docker-gen|acme-companion|letsencrypt-nginx-proxy-companion`),
 		Incompatibility{"reads the variables of containers", "use a proxy that reads labels, such as Traefik, or one with a file of routes", false},

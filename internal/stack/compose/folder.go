@@ -35,7 +35,7 @@ const folderPrefix = "the folder "
 // "SERVICE:PATH" for an anonymous volume.
 func KeyOf(name string) string {
 	if strings.HasPrefix(name, ".") || strings.HasPrefix(name, "~") {
-		return relativeKey("dir-", path.Clean(name))
+		return VolumeKey(relativeName("dir-", path.Clean(name)))
 	}
 	return VolumeKey(name)
 }
@@ -44,7 +44,7 @@ func KeyOf(name string) string {
 // copied for a missing folder, for a path that starts with ~, or for a folder whose data is imported from elsewhere.
 func (c *converter) addRelative(m mount) {
 	name, volume := path.Clean(filepath.ToSlash(m.Source)), renderer.CommonVolume{Empty: true} // Empty: don't fill it with the image's files
-	key, displayName := relativeKey("dir-", name), explicitPath(name)
+	key, displayName := VolumeKey(relativeName("dir-", name)), explicitPath(name)
 	if !strings.HasPrefix(name, "~") && !slices.Contains(c.ImportedKeys, key) {
 		local := absPath(c.projectFolder, name)
 		info, err := os.Stat(local)
@@ -76,7 +76,7 @@ func (c *converter) addRelative(m mount) {
 	}
 
 	c.volumeFolders[key] = displayName
-	c.addVolume(m, key, folderPrefix+name, volume)
+	c.addVolume(m, relativeName("dir-", name), folderPrefix+name, volume)
 }
 
 // readFolder adds the files and permissions of a local folder to the volume v. It skips the names in neverCopied, saved Terraform plans, and the logs

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -92,9 +93,10 @@ func (s Service) WithImage(image Image) (a renderer.App, gate Gate) {
 		if isOnMount(a, folder) || renderer.CheckPath(folder) != nil || s.IsJob() { // in Docker, such a volume doesn't outlast a job's run
 			continue
 		}
-		v := renderer.Volume{Name: freeDeviceName(a, anonymousKey(s.Name, folder)), Path: folder}
+		name := anonymousName(cmp.Or(s.Parent, s.Name), folder) // a step of pre_start shares the volume with its service
+		v := renderer.Volume{Name: freeDeviceName(a, VolumeKey(name)), Path: folder}
 		if a.Replicas == 1 { // make it a volume of the stack; otherwise each replica has its own
-			v.Common = &renderer.CommonVolume{Owner: s.stackName, Key: anonymousKey(s.Name, folder)}
+			v.Common = &renderer.CommonVolume{Owner: s.stackName, Key: VolumeKey(name), FormerKey: formerKey(name)}
 		}
 		a.Volumes = append(a.Volumes, v)
 	}

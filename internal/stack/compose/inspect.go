@@ -25,6 +25,7 @@ type Inspection struct {
 	Extended []string           // those of Files that are only referenced by extends
 	EnvFiles []string           // files under env_file in any service
 	Profiles []string           // active profiles
+	Networks map[string]string  // the key of each network, by its name in Docker
 	Unset    []string           // variables that have neither a value nor a default
 	Empty    []string           // variables that the Compose files use, and that are set to the empty string
 	Exposed  map[string]string  // by variable name: apparent secrets that are used in the path of a mount
@@ -46,6 +47,13 @@ type InspectedService struct {
 	NeedsProfile    []string // the service's profiles, if none of them is active
 	VolumesFrom     []string
 	Mounts          []Mount
+	ContainerName   string
+	Zone            string // the variable TZ
+	Labels          map[string]string
+
+	// These fields are only set in a project with labels of Ofelia. They hold the service's keys, labels and variables before the substitution.
+	Written                           map[string]any
+	WrittenLabels, WrittenEnvironment map[string]string
 }
 
 // Mount is an entry of a service's volumes, other than a tmpfs.
@@ -89,6 +97,13 @@ func Inspect(ctx context.Context, in Input) Inspection {
 			s.EnvFiles = appendUnique(s.EnvFiles, absPath(r.projectFolder, file.Path))
 			_, _ = r.readText(absPath(r.projectFolder, file.Path)) // read the file, so that r.anyFileContains searches it too
 		}
+	}
+	s.Networks = map[string]string{}
+	for key, network := range r.project.Networks {
+		s.Networks[network.Name] = key
+	}
+	if r.anyFileContains("ofelia.") {
+		r.addWritten(ctx, s.Services)
 	}
 	s.UsesName = r.anyFileContains("${COMPOSE_PROJECT_NAME") || r.anyFileContains("$COMPOSE_PROJECT_NAME")
 	return s
@@ -150,6 +165,8 @@ func (r *reader) inspectService(config types.ServiceConfig) InspectedService {
 	s := InspectedService{Name: config.Name, Image: config.Image, Replicas: config.GetScale(), Builds: config.Build != nil}
 	s.NeedsProfile = r.project.DisabledServices[config.Name].Profiles
 	s.UsesHostNetwork = config.NetworkMode == "host"
+	s.ContainerName, s.Labels = config.ContainerName, config.Labels
+	s.Zone = config.Environment.Resolve(r.lookUp).ToMapping()["TZ"]
 	s.GPU, _ = gpuOf(config)
 	s.HasSocket = config.UseAPISocket || slices.ContainsFunc(config.Volumes, isSocketMount)
 	_, s.HasDockerHost = config.Environment["DOCKER_HOST"]

@@ -27,7 +27,7 @@ var honoured = []string{
 	"command", "configs", "container_name", "cpu_count", "cpus", "cpuset", "depends_on", "deploy", "devices", "dns", "dns_search", "domainname", "entrypoint",
 	"env_file", "environment", "expose", "extends", "extra_hosts", "healthcheck", "hostname", "image", "init", "links", "mem_limit", "network_mode", "networks",
 	"pids_limit", "ports", "profiles", "read_only", "restart", "scale", "secrets", "shm_size", "stop_grace_period", "stop_signal", "sysctls", "tmpfs",
-	"ulimits", "user", "volumes", "volumes_from", "working_dir", "labels", "mac_address", "use_api_socket", "gpus",
+	"ulimits", "user", "volumes", "volumes_from", "working_dir", "labels", "mac_address", "use_api_socket", "gpus", "pre_start",
 }
 
 // keysWithoutDigest lists the honoured keys that get no digest in Service.Keys, by which a plan detects changes. They affect an instance either not at
@@ -39,7 +39,6 @@ var refusals = map[string]string{
 	"credential_spec": "is for Windows containers. Use an image for Linux",
 	"models":          "needs Docker's model runner. Add a model server such as Ollama as a service, and set its URL in environment",
 	"pid":             "shares processes with the host or another service, which Incus can't do. Install a monitor of processes on the server itself",
-	"pre_start":       "is a hook, which the provider doesn't run. Put the command into a service that ends",
 	"provider":        "needs a plugin of Docker. Create that resource with Terraform, and pass its address in `variables`",
 }
 

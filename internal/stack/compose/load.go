@@ -34,8 +34,10 @@ import (
 type reader struct {
 	Input
 	*scanner
-	hasIncludes          bool                  // the project uses include
-	jobs                 map[string]writtenJob // the services that the files declare as jobs
+	hasIncludes          bool                    // the project uses include
+	jobs                 map[string]writtenJob   // the services that the files declare as jobs
+	preStartSteps        map[string]preStartStep // the services that stand for the steps of pre_start
+	details              types.ConfigDetails     // the files and variables for compose-go
 	project              *types.Project
 	rawProject           map[string]any      // the merged Compose files, with variables substituted
 	volumeOrigins        map[string]string   // by volume key: a description such as "the volume data" or "the folder config"
@@ -165,14 +167,14 @@ func (r *reader) parse(ctx context.Context) (err error) {
 		return err
 	}
 
-	details := types.ConfigDetails{WorkingDir: r.projectFolder, Environment: r.markedVariables}
+	r.details = types.ConfigDetails{WorkingDir: r.projectFolder, Environment: r.markedVariables}
 	for _, name := range r.Files {
 		file := absPath(r.terraformRoot, name)
 		content, err := r.scan(file, r.projectFolder)
 		if err != nil {
 			return withLocation("", err)
 		}
-		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: file, Content: content})
+		r.details.ConfigFiles = append(r.details.ConfigFiles, types.ConfigFile{Filename: file, Content: content})
 	}
 	r.hasIncludes = r.locations["include"] != ""
 	// Check the limit before compose-go spends time on a huge project.
@@ -187,7 +189,7 @@ func (r *reader) parse(ctx context.Context) (err error) {
 	}()
 	// ${PWD} must mean the project's folder, but in an included or extended file, compose-go would resolve "." against that file's own folder. So while
 	// it reads the files, ${PWD} is pwdMark, a made-up absolute path that it leaves alone. unmarkPWD changes that to "." afterwards.
-	r.rawProject, err = loader.LoadModelWithContext(ctx, details, r.configureLoader)
+	r.rawProject, err = loader.LoadModelWithContext(ctx, r.details, r.configureLoader)
 	r.variables = unmarkPWDInValues(r.markedVariables) // compose-go has added COMPOSE_PROJECT_NAME
 	if err != nil {
 		if strings.Contains(err.Error(), "invalid spec") { // such as ":/data", for which an unset variable is the likely cause
@@ -205,8 +207,11 @@ func (r *reader) parse(ctx context.Context) (err error) {
 		return err
 	}
 	r.resolveContainerNetworkModes()
+	if err := r.addPreStartSteps(); err != nil {
+		return err
+	}
 
-	r.project, err = r.buildProject(details)
+	r.project, err = r.buildProject(r.details)
 	if err != nil {
 		return r.explainError(err)
 	}
@@ -348,6 +353,12 @@ func (r *reader) applyOverrides() error {
 			return &Error{Text: fmt.Sprintf("overrides has %q, but the services are: %s", name, strings.Join(names, ", "))}
 		}
 		if image := r.Overrides[name].Image; image != "" {
+			steps, _ := service["pre_start"].([]any)
+			for _, step := range steps {
+				if asMap(step)["image"] == service["image"] { // the step has inherited it
+					asMap(step)["image"] = image
+				}
+			}
 			service["image"] = image
 			delete(service, "build")
 			delete(service, "pull_policy")

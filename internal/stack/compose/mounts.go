@@ -43,6 +43,9 @@ func (c *converter) mountsOf(config types.ServiceConfig) []mount {
 	add := func(m mount) {
 		all = append(slices.DeleteFunc(all, func(other mount) bool { return other.Target == m.Target }), m)
 	}
+	if step, is := c.preStartSteps[config.Name]; is {
+		all = c.mountsOf(c.project.Services[step.parent])
+	}
 	for _, from := range config.VolumesFrom {
 		name, mode, _ := strings.Cut(from, ":")
 		other, known := c.project.Services[name]
@@ -106,7 +109,7 @@ func (c *converter) readMounts() {
 		case m.Volume != nil && m.Volume.Subpath != "" && (!filepath.IsLocal(m.Volume.Subpath) || hasControlChar(m.Volume.Subpath)):
 			c.reject(m.composeKey, "subpath is %q. Write a relative path inside the volume", m.Volume.Subpath)
 		case m.Source == "": // an anonymous volume
-			c.addVolume(m, anonymousKey(m.service, m.Target), "the volume of "+m.service+" at "+m.Target, renderer.CommonVolume{})
+			c.addVolume(m, anonymousName(m.service, m.Target), "the volume of "+m.service+" at "+m.Target, renderer.CommonVolume{})
 		default:
 			c.addNamed(m)
 		}
@@ -134,14 +137,25 @@ func (c *converter) readMounts() {
 }
 
 // VolumeKey converts a key under `volumes` to the volume key, which is the part of the Incus volume's name after the name of the stack.
-func VolumeKey(key string) string { return shortSlug(key) }
+func VolumeKey(key string) string { return distinctSlug(key) }
+
+// KeysOf returns the VolumeKey of name, and the key that earlier releases gave it.
+func KeysOf(name string) []string { return []string{distinctSlug(name), shortSlug(name)} }
+
+// formerKey returns the value of renderer.CommonVolume.FormerKey for the text from which a volume key is made.
+func formerKey(text string) string {
+	if shortSlug(text) == distinctSlug(text) {
+		return ""
+	}
+	return shortSlug(text)
+}
 
 // KeyPrefix returns a prefix that the VolumeKey of folder shares with the keys of all its subfolders. It returns "" for a path without ASCII letters
 // or digits.
 func KeyPrefix(folder string) string { return slugPrefix(asciiWords(folder)) }
 
-// anonymousKey returns the volume key for an anonymous volume that service mounts at target.
-func anonymousKey(service, target string) string { return shortSlug(service + "-" + target) }
+// anonymousName returns the text from which the key of an anonymous volume is made.
+func anonymousName(service, target string) string { return service + "-" + target }
 
 // addNamed mounts a named volume. Depending on its top-level definition, that is an existing Incus volume, a bind mount, a network share, or a volume
 // of the stack.
@@ -170,20 +184,21 @@ func (c *converter) addNamed(m mount) {
 			c.notes.Add(noEffectNote(Ignored, "the name of volume %s counts only in this stack. Another stack gets its own volume for that name.", m.Source))
 		}
 		c.dockerFolders[VolumeKey(m.Source)] = c.dockerFolder(m.Source)
-		c.addVolume(m, VolumeKey(m.Source), "the volume "+m.Source, renderer.CommonVolume{Named: v.Name, Empty: m.Volume != nil && m.Volume.NoCopy})
+		c.addVolume(m, m.Source, "the volume "+m.Source, renderer.CommonVolume{Named: v.Name, Empty: m.Volume != nil && m.Volume.NoCopy})
 	}
 }
 
-// addVolume mounts the stack's volume with the given key. origin describes the volume's source, such as "the volume data", and is used to detect two
-// different sources that map to the same key.
-func (c *converter) addVolume(m mount, key, origin string, v renderer.CommonVolume) {
+// addVolume mounts the stack's volume whose key is made from name. origin describes the volume's source, such as "the volume data", and is used
+// to detect two different sources that map to the same key.
+func (c *converter) addVolume(m mount, name, origin string, v renderer.CommonVolume) {
+	key := VolumeKey(name)
 	c.volumeOrigins[key] = cmp.Or(c.volumeOrigins[key], origin)
 	if c.volumeOrigins[key] != origin {
 		c.reject(m.composeKey, "%s and %s would both be the Incus volume %s-%s. Rename one of the two", c.volumeOrigins[key], origin, c.stackName, key)
 	}
 
 	v.Owner = c.stackName
-	v.Key = key
+	v.Key, v.FormerKey = key, formerKey(name)
 	v.Empty = v.Empty || m.subpath() != "" // Empty: a new volume doesn't start with the files that the image has at the target
 	mode := ""
 	if strings.HasPrefix(origin, folderPrefix) { // the volume replaces a relative folder, such as ./data

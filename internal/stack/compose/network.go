@@ -12,6 +12,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
@@ -116,8 +117,8 @@ func (r *reader) containerNames(s Service, byName map[string]Service) (names []s
 	})
 }
 
-// readResolver converts extra_hosts, dns and dns_search. The last two are ignored if the service has to resolve other services, of its own stack or
-// on a network shared with other stacks, because only the DNS server of the stack's network knows their names.
+// readResolver converts extra_hosts, dns and dns_search. Incus implements the last two, unless the service has to resolve other services, of its own stack
+// or on a network shared with other stacks. Only the DNS server of the stack's network knows their names, so the launcher then combines both.
 func (c *converter) readResolver() {
 	config := c.config
 	for _, name := range slices.Sorted(maps.Keys(config.ExtraHosts)) {
@@ -131,28 +132,26 @@ func (c *converter) readResolver() {
 		}
 	}
 
-	// Releases before OptionsLevel didn't have separate networks, so a shared network doesn't count for a stack that still follows one of them.
-	needsStackDNS := len(c.project.Services) > 1 || (c.levelAtLeast(OptionsLevel) && slices.ContainsFunc(c.networksOf(config.Name), c.isSharedNetwork))
-	if needsStackDNS {
-		for key, values := range map[string][]string{"dns": config.DNS, "dns_search": config.DNSSearch} {
-			if len(values) > 0 {
-				c.noteIgnored(key, "the service asks the stack's network, which knows the other services")
-			}
-		}
-		return
-	}
-
 	for _, server := range config.DNS {
 		if ip, err := netip.ParseAddr(server); err != nil || ip.Zone() != "" {
 			c.reject("dns", "%q is not an address", server)
 		}
-		c.App.Config["oci.dns.nameservers"] = strings.Join(config.DNS, ",")
 	}
 	for _, domain := range config.DNSSearch {
-		if !hostName.MatchString(domain) {
+		if domain != "." && !hostName.MatchString(strings.TrimSuffix(domain, ".")) { // "." means no domain
 			c.reject("dns_search", "%q is not a domain", domain)
 		}
-		c.App.Config["oci.dns.search"] = strings.Join(config.DNSSearch, ",")
+	}
+
+	// Releases before OptionsLevel didn't have separate networks, so a shared network doesn't count for a stack that still follows one of them.
+	needsStackDNS := len(c.project.Services) > 1 || (c.levelAtLeast(OptionsLevel) && slices.ContainsFunc(c.networksOf(config.Name), c.isSharedNetwork))
+	for key, values := range map[string][]string{"oci.dns.nameservers": config.DNS, "oci.dns.search": config.DNSSearch} {
+		if len(values) > 0 && !needsStackDNS {
+			c.App.Config[key] = strings.Join(values, ",")
+		}
+	}
+	if needsStackDNS && len(config.DNS)+len(config.DNSSearch) > 0 {
+		c.App.Container.Options.Resolver = launcher.Resolver{Servers: config.DNS, Search: config.DNSSearch}
 	}
 }
 

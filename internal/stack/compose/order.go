@@ -23,6 +23,10 @@ func (r *reader) convertServices() ([]Service, error) {
 	maps.DeleteFunc(r.project.Services, func(_ string, config types.ServiceConfig) bool {
 		return config.GetScale() <= 0
 	})
+	maps.DeleteFunc(r.project.Services, func(name string, _ types.ServiceConfig) bool {
+		step, isStep := r.preStartSteps[name]
+		return isStep && r.project.Services[step.parent].Name == ""
+	})
 	r.findAdopted()
 
 	errs := []error{r.checkProjectKeys()}

@@ -19,6 +19,9 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
+
+	"golang.org/x/text/unicode/norm"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
@@ -148,6 +151,7 @@ func (p *Project) Mounts(name string) bool {
 type Service struct {
 	Name     string
 	App      renderer.App      // complete except for what WithImage adds
+	Parent   string            // for a step of pre_start: its service
 	Aliases  []string          // sorted host names under which other services reach the service
 	Keys     map[string]string // by Compose key: a digest of the value and of the files it refers to, for detecting changes
 	Sources  map[string]string // a digest of each of those files, by the name that a plan shows for it
@@ -244,6 +248,15 @@ func shortSlug(name string) string {
 		return text
 	}
 	return fmt.Sprintf("%s-%.6s", slugPrefix(text), digest(text))
+}
+
+// distinctSlug is like shortSlug, but tells names apart that differ only in characters outside ASCII, such as ./Фото and ./Видео. Releases up to commit
+// 025ea623 used shortSlug for those too; see renderer.CommonVolume.FormerKey.
+func distinctSlug(name string) string {
+	if !strings.ContainsFunc(name, func(r rune) bool { return r > unicode.MaxASCII }) {
+		return shortSlug(name)
+	}
+	return strings.TrimPrefix(fmt.Sprintf("%s-%.6s", slugPrefix(asciiWords(name)), digest(norm.NFC.String(name))), "-")
 }
 
 // slugPrefix returns the beginning of a slug, which shortSlug never replaces.

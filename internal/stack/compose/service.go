@@ -76,7 +76,7 @@ func (r *reader) convert(config types.ServiceConfig) (Service, []error) {
 		c.readJob, c.checkKeys, c.readImage, c.readProcess, c.readEnvironment, c.readTemplates, c.readDeploy, c.readResources, c.readDevices, c.checkGPU,
 		c.readNetwork, c.readPorts, c.readLAN, c.readMAC, c.readNetworkSharing, c.readMounts, c.readHealth, c.readLabels, c.readListing,
 		c.noteHostRoutes, c.readOptions, c.readRestart,
-		c.readPage, c.checkDockerHost, c.checkApp,
+		c.readPreStartStep, c.readPage, c.checkDockerHost, c.checkApp,
 	} {
 		read()
 	}
@@ -258,7 +258,7 @@ func (c *converter) checkApp() {
 
 	for _, key := range slices.Sorted(maps.Keys(c.rawKeys)) {
 		text, _ := json.Marshal(c.rawKeys[key]) // a value that JSON can't encode is not a string, so it is no secret
-		allowsSecret := slices.Contains([]string{"environment", "command", "entrypoint", "healthcheck", "labels", "post_start", "pre_stop"}, key) ||
+		allowsSecret := slices.Contains([]string{"environment", "command", "entrypoint", "healthcheck", "labels", "pre_start", "post_start", "pre_stop"}, key) ||
 			TreatmentOf(key) != Honoured
 		if !allowsSecret && renderer.HasPlaceholder(string(text)) && len(c.errs) == 0 {
 			c.reject(key, "%s has a secret. %s", key, secretAdvice)

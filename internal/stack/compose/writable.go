@@ -61,14 +61,14 @@ func (c *converter) addMountedFile(m mount, name, local string, mode renderer.Mo
 	if err != nil {
 		c.reject(m.composeKey, "%s", err)
 	}
-	c.addVolume(m, relativeKey("file-", name), filePrefix+name, renderer.CommonVolume{
+	c.addVolume(m, relativeName("file-", name), filePrefix+name, renderer.CommonVolume{
 		Empty: true, File: true, Files: []renderer.File{f}, Modes: map[string]renderer.Mode{f.Path: withExecutableBit(mode, f)},
 	})
 }
 
-// relativeKey returns the volume key for a relative path. prefix is "dir-" or "file-".
-func relativeKey(prefix, name string) string {
-	return shortSlug(prefix + strings.NewReplacer("..", "up", "~", "home").Replace(name))
+// relativeName returns the text from which the volume key for a relative path is made. prefix is "dir-" or "file-".
+func relativeName(prefix, name string) string {
+	return prefix + strings.NewReplacer("..", "up", "~", "home").Replace(name)
 }
 
 // FileVolumes returns the names of the Incus volumes that hold a single writable file.

@@ -90,6 +90,12 @@ func interruptedText(owner string, apps []inventory.App) string {
 // instanceAlert returns the alert for an instance, or the zero Alert if there is no problem. isKnown is false if it is too early to tell, for example
 // while the instance is starting.
 func (m *Monitor) instanceAlert(ctx context.Context, p project, subject string, i *inventory.Instance) (alert Alert, isKnown bool) {
+	if i.Config[app.KeyRestarting] != "" && !i.Halted {
+		command := strings.TrimSpace("homelabops restart " + ownerOf(i.Config) + " " + i.Config[app.KeyService])
+		text := fmt.Sprintf("a restart of %s was interrupted, so it may get no requests. Run `%s`", i.Name, command)
+		return Alert{Kind: kindInterrupted, Text: text, grace: lockGrace}, true
+	}
+
 	raw := p.instance(i.Name)
 	minUptime, isCrashing := m.detectCrashLoop(ctx, subject, i, raw.LastUsedAt)
 	crashAlert := Alert{Kind: kindCrashing, Text: i.Name + " keeps crashing", MinUptime: minUptime}

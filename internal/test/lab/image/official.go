@@ -278,6 +278,7 @@ func officialPgvector(tag string) Recipe {
 // server that has the same arguments and no TCP port.
 const postgresEntrypoint = `#!/bin/bash
 set -e
+case $1 in -*) set -- postgres "$@" ;; postgres) ;; *) exec "$@" ;; esac
 if [ -n "$POSTGRES_PASSWORD_FILE" ]; then
 	POSTGRES_PASSWORD=$(<"$POSTGRES_PASSWORD_FILE")
 	export POSTGRES_PASSWORD
