@@ -33,11 +33,11 @@ func busyTime() time.Duration {
 	return time.Duration(read()-before) * tick
 }
 
-// watcherMemory returns the sum of some lines of smaps_rollup, in MB, for each watcher on this machine.
-func watcherMemory(lines ...string) (all []float64) {
+// launcherMemory returns the sum of some lines of smaps_rollup, in MB, for each process on this machine that has a command line.
+func launcherMemory(commandLine string, lines ...string) (all []float64) {
 	processes, _ := filepath.Glob("/proc/[0-9]*")
 	for _, process := range processes {
-		if command, _ := os.ReadFile(process + "/cmdline"); string(command) != "/.launcher\x00watch\x00" {
+		if command, _ := os.ReadFile(process + "/cmdline"); string(command) != commandLine {
 			continue
 		}
 		kilobytes := 0
@@ -75,7 +75,8 @@ func BenchmarkAtRest(b *testing.B) {
 
 	w.apply()
 	here := busyTime()
-	own, anonymous := watcherMemory("Private_Clean", "Private_Dirty"), watcherMemory("Anonymous")
+	const watcher = "/.launcher\x00watch\x00"
+	own, anonymous := launcherMemory(watcher, "Private_Clean", "Private_Dirty"), launcherMemory(watcher, "Anonymous")
 	if len(own) != restingServices {
 		b.Fatalf("%d watchers run", len(own))
 	}

@@ -66,6 +66,7 @@ type twins struct {
 	*rig
 	docker *docker.Docker
 	what   string
+	stack  string // its name
 }
 
 func (w twins) set(tag, setting int) {
@@ -157,15 +158,15 @@ func withTwins(b *testing.B, rollout string, further []string, measure func(w tw
 	holder.run(holder.Apply)
 	for _, project := range projects {
 		for pair := range dockerPairs {
-			w := twins{holder.without(0), engine, project.what}
+			w := twins{holder.without(0), engine, project.what, fmt.Sprintf("shop%d%d", len(project.levels), pair)} // with new volumes
 			w.must(os.Mkdir(filepath.Join(w.Dir, "shop"), 0o755))
 			w.must(w.Write("shop/compose.yaml", composeFile(project.levels)))
 			w.must(w.Write("main.tf", fmt.Sprintf(`resource "homelabops_stack" "shop" {
-  name    = "shop%d%d" # with new volumes
+  name    = %q
   files   = ["shop/compose.yaml"]
   rollout = %s
 }
-`, len(project.levels), pair, rollout)))
+`, w.stack, rollout)))
 			measure(w, pair)
 			w.compose("down", "--volumes")
 			w.run(w.Destroy)

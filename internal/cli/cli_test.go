@@ -27,7 +27,7 @@ func TestBadInputGetsOneLine(t *testing.T) {
 	empty := incustest.New().Transport()
 	for line, want := range map[string]string{
 		"stauts":                  "Did you mean this? status",
-		"run shop web":            "Did you mean this? exec",
+		"run shop web":            `project default has no stack, App or instance "shop". It has: none`,
 		"restart":                 "usage: homelabops restart NAME",
 		"restart shop":            `project default has no stack, App or instance "shop". It has: none`,
 		"backup":                  "nothing in project default has the argument `backup`",

@@ -175,6 +175,41 @@ func TestLogin(t *testing.T) {
 	}
 }
 
+func TestTokenServiceOnTheLAN(t *testing.T) {
+	for realm, isAllowed := range map[string]bool{
+		"http://192.168.1.5:8929": true, "https://192.168.1.6": true, "http://169.254.1.1": false, "http://127.0.0.1:8929": false,
+	} {
+		const onLAN = "http://192.168.1.5:5050"
+		r, c, _ := newRegistry()
+		r.Add(onLAN, "shop/web:1", app.ImageConfig{User: "web"})
+		wasAsked := false
+		r.Intercept(func(w http.ResponseWriter, request *http.Request) bool {
+			switch {
+			case request.URL.Path == "/jwt/auth":
+				wasAsked = request.URL.Scheme+"://"+request.Host == realm
+				_, _ = io.WriteString(w, `{"token": "granted"}`)
+			case request.Header.Get("Authorization") == "Bearer granted":
+				return false
+			default:
+				w.Header().Set("WWW-Authenticate", `Bearer realm="`+realm+`/jwt/auth",service="container_registry"`)
+				w.WriteHeader(http.StatusUnauthorized)
+			}
+			return true
+		})
+
+		name := web("1")
+		name.Server = onLAN
+		if isAllowed {
+			expectUser(t, c, name, "x86_64", "web")
+		} else {
+			expectError(t, c, name, registry.ErrUnreachable, "realm")
+		}
+		if wasAsked != isAllowed {
+			t.Errorf("whether %s was asked: %t", realm, wasAsked)
+		}
+	}
+}
+
 func TestRedirectGetsNoLoginAndStaysEncrypted(t *testing.T) {
 	for scheme, want := range map[string]error{"https": registry.ErrLogin, "http": registry.ErrUnreachable} {
 		r, c, _ := newRegistry()

@@ -90,6 +90,7 @@ func (r *run) keepFailed(ctx context.Context, failure *Failure) error {
 		}
 	}
 	failure.Now = append(failure.Now, "The new instances were kept for debugging (on_failure = \"keep\"). The resource is tainted: the next apply replaces it.")
+	failure.Advice = cmp.Or(failure.Advice, "Fix the cause and apply again.")
 	return failure
 }
 

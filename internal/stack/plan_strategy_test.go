@@ -202,6 +202,37 @@ func TestWhichServicesStopWithoutARestorePoint(t *testing.T) {
 	}
 }
 
+func TestAJobStopsServicesOnlyIfItsVolumesMustBePrepared(t *testing.T) {
+	const dump = `jobs: {dump: {image: "example/dump:1", depends_on: [db], volumes: [db:/data], triggers: {manual: true}}}`
+	add := func(jobs string) anUpdate { return anUpdate{from: "volumes: {db: }", to: "volumes: {db: }\n" + jobs} }
+	edit := func(from, to string) anUpdate { return anUpdate{file: shop + dump, from: from, to: to} }
+	withOwnIDs := edit("dump:1", "dump:2")
+	withOwnIDs.both = func(a *Arguments) {
+		a.Overrides = map[string]Override{"dump": {Config: map[string]string{"security.idmap.isolated": "true"}}}
+	}
+	withAdopted := add(strings.Replace(dump, "db:/data", "/srv/dumps:/data", 1))
+	withAdopted.after = func(a *Arguments) { a.Input.AdoptFolders = []string{"/srv/dumps"} }
+
+	const stopsAllAndDump = "recreate: clock db dump web"
+	for what, c := range map[string]struct {
+		anUpdate
+		want string
+	}{
+		"a new job":                            {add(dump), "replace"},
+		"a new job with another kind of mount": {add(strings.Replace(dump, "db:/data", "/srv/dumps:/data", 1)), "replace"},
+		"another image":                        {edit("dump:1", "dump:2"), "replace: dump"},
+		"another schedule":                     {edit("manual: true", `schedule: ["@daily"]`), "replace: dump"},
+		"a new job with files to copy":         {add(strings.Replace(dump, "db:/data", ".:/data", 1)), stopsAllAndDump},
+		"a new job with a folder to adopt":     {withAdopted, stopsAllAndDump},
+		"another mount":                        {edit("[db:/data], triggers", "[db:/other], triggers"), stopsAllAndDump},
+		"a job with its own IDs":               {withOwnIDs, stopsAllAndDump},
+		"a removed job":                        {edit(dump, "# none"), "in-place"},
+	} {
+		c.what, c.anUpdate.want = what, c.want
+		c.check(t)
+	}
+}
+
 // postgresShop has services that restart, so that none of them ends.
 const postgresShop = `services:
   db: {image: "postgres:17", restart: always, ports: ["5432:5432"], volumes: [db:/data]}

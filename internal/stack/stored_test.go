@@ -124,7 +124,7 @@ var notStored = strings.Fields(`
 	App.Secrets App.SecretsUID App.Variables App.Files.0.Content App.Files.0.Volume App.Health.Exec.As App.Health.Exec.Shown
 	App.Upstreams.key.type App.Upstreams.key.replicas App.Volumes.0.Common.Files App.Volumes.0.Common.Pool App.Volumes.0.Common.Removed
 	App.Volumes.0.Common.Adopts App.Volumes.0.Common.Copied App.Files.0.ReadOnly App.HostPaths App.Volumes.0.Common.Chmod App.Volumes.0.Common.Modes
-	App.WrittenPaths Rollout.Accepted Rollout.HasSettleTime
+	App.WrittenPaths Rollout.Accepted Rollout.HasSettleTime App.Container.HasNoEntrypoint App.Volumes.0.Common.FormerKey
 	App.Volumes.0.Discard App.Volumes.0.Local App.Volumes.0.Owner App.Volumes.0.Pool`)
 
 func TestEachSettingOfAServiceIsStoredOrListed(t *testing.T) {

@@ -31,6 +31,14 @@ var tables = []table{
 		},
 	},
 
+	// When a job runs, and what the container of `homelabops run` may share with its original.
+	{
+		path: "internal/app/launcher/job_test.go", rules: []string{"job.go Advance Record HasFailed IsForUpdate Lasts"},
+	},
+	{path: "internal/operation/oneoff/rules_test.go", rules: []string{"database.go", "container.go devicesOf"}},
+	{path: "internal/server/restore/repair_test.go", rules: []string{"repair.go isFailedRecovery"}},
+	{path: "internal/stack/plan_volumes_test.go", rules: []string{"plan_volumes.go keepsFormerKey"}},
+
 	// Who reaches a new version before its update is final.
 	{path: "internal/rollout/hold_rules_test.go", rules: []string{"hold_rules.go"}},
 	{path: "internal/app/collation/collation_test.go", rules: []string{"collation.go"}},

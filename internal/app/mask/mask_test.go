@@ -125,6 +125,31 @@ func TestOnlyAnInstanceWithKnownSecretsIsQuoted(t *testing.T) {
 	quotes("web", mask.Withheld)
 }
 
+func TestAGuessedSecretThatTurnsOutToBePublicIsShown(t *testing.T) {
+	t.Parallel()
+	m := &mask.Mask{}
+	m.Variable("DB_NAME", "heimdall", true)
+	m.Secret("PASSWORD", "paperless")
+	for _, want := range []string{"${DB_NAME}-web ${PASSWORD}-web", "heimdall-web ${PASSWORD}-web"} {
+		if got := m.Message("heimdall-web paperless-web"); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+		m.Public("heimdall-web", "paperless-web")
+	}
+}
+
+func TestAWordOfOurOwnSentencesIsNotGivenAway(t *testing.T) {
+	t.Parallel()
+	const sentence = "Fix the cause and apply again. The instance is healthy, and keeps its volumes."
+	for _, secret := range []string{"healthy", "volume", "instance", "again"} {
+		m := &mask.Mask{}
+		m.Secret("S", secret)
+		if got := m.Message(sentence + " S=" + secret); got != sentence+" S=${S}" {
+			t.Errorf("%s: got %q", secret, got)
+		}
+	}
+}
+
 func TestACommonWordIsHiddenOnlyAsAValue(t *testing.T) {
 	t.Parallel()
 	m := new(mask.Mask)

@@ -84,7 +84,7 @@ func (r *resource) addJob(job *ofeliaJob, zone string) error {
 	}
 
 	if job.service.Written == nil {
-		return errors.New("the files can't be merged without the values of their variables")
+		return errNotWritten(job.service)
 	}
 
 	var definition object
@@ -121,6 +121,10 @@ func (r *resource) addJob(job *ofeliaJob, zone string) error {
 	return nil
 }
 
+func errNotWritten(s compose.InspectedService) error {
+	return fmt.Errorf("service %s comes from an included file, or can't be read without the values of its variables", s.Name)
+}
+
 var (
 	// needsItsContainer matches commands that work with the processes, sockets or loopback interface of the service.
 	needsItsContainer = regexp.MustCompile(`localhost|127\.0\.0\.1|\[::1\]|\.sock\b|\b(p?kill(all)?|reload|reopen|supervisorctl|systemctl|s6-\w+)\b`)
@@ -141,6 +145,8 @@ func (r *resource) execJob(job *ofeliaJob) (object, error) {
 	}
 
 	switch {
+	case s.Written == nil:
+		return nil, errNotWritten(s)
 	case command == "":
 		return nil, errors.New("it has no command")
 	case needsItsContainer.MatchString(command), compose.IsDatabaseImage(s.Image) && !namesHost.MatchString(command):

@@ -146,6 +146,8 @@ func (j *Job) ExplainFailure(err error) {
 	if len(j.Folders) > 0 {
 		failure.Now = append(failure.Now, "In that case, first move the files out of "+strings.Join(j.Folders, ", ")+", because a restore overwrites none.")
 	}
+	failure.Now = append(failure.Now, "With on_failure = \"keep\", you can repair the data with `homelabops run`: "+
+		app.ManualURL+"guides/jobs.md#repair-a-backup")
 }
 
 // restoreVolumes creates and fills the volumes of a backup that the server lacks, and restores the group's new upstreams. It tags the volumes with the

@@ -208,7 +208,9 @@ func (r Runner) prepareRun(ctx context.Context, run Run) (_ Execution, copied *o
 	case settings.Job != nil && original.Status != incus.StatusStopped && !jobs.IsPausedForUpdate(original.Config):
 		return Execution{Instance: original.Name, Original: original, Post: run.request(settings)}, nil, nil
 	case slices.ContainsFunc(t.instances, mayBeRolledBack):
-		r.logStep(ctx, t.name, "an update is unfinished. If the next apply rolls it back, that also undoes what this command writes")
+		if err := r.keepRepairs(ctx, t); err != nil {
+			return Execution{}, nil, err
+		}
 	}
 
 	copied, err = oneoff.Start(ctx, r.Engine.Instances(), original)
@@ -218,8 +220,34 @@ func (r Runner) prepareRun(ctx context.Context, run Run) (_ Execution, copied *o
 	return Execution{Instance: copied.Name, Original: original, Post: run.request(copied.Settings)}, copied, nil
 }
 
-// mayBeRolledBack reports whether an instance holds the record for rolling back an unfinished update.
-func mayBeRolledBack(raw incus.Instance) bool { return raw.Config[app.KeyJournal] != "" }
+// mayBeRolledBack reports whether an instance holds the record for rolling back the data of an unfinished apply.
+func mayBeRolledBack(raw incus.Instance) bool {
+	return raw.Config[app.KeyJournal] != "" || (raw.Config[app.KeyFound] != "" && raw.Config[app.KeyPhase] == string(app.Candidate))
+}
+
+// keepRepairs makes the next apply keep what a command writes, or else says that it may not.
+func (r Runner) keepRepairs(ctx context.Context, t target) error {
+	var apps []string
+	if !t.isStack() {
+		apps = []string{t.name}
+	}
+	points := r.Engine.PointStore()
+	live, err := points.ReadLive(ctx, t.name, apps...)
+	if err != nil {
+		return err
+	}
+
+	isKept, err := points.KeepRepairs(ctx, live)
+	switch {
+	case err != nil:
+		return fmt.Errorf("could not keep the next apply from undoing the command, so it was not run: %w", err)
+	case isKept:
+		r.logStep(ctx, t.name, "its recovery has failed. The next apply starts on the data as you leave it")
+	default:
+		r.logStep(ctx, t.name, "an apply is unfinished. If the next one rolls it back, that also undoes what this command writes")
+	}
+	return nil
+}
 
 // request returns the request that has the launcher start the command. s holds the settings of that launcher.
 func (run Run) request(s launcher.Settings) incus.ExecPost {

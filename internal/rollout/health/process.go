@@ -126,7 +126,7 @@ func (c *Checker) StillRuns(ctx context.Context, s *Monitored) error {
 	if err != nil || s.process.healthyStart.IsZero() || (raw.Running() && s.process.healthyStart.Equal(raw.LastUsedAt)) {
 		return nil // a failed request proves nothing about an instance that has passed all its checks
 	}
-	// A service that is allowed to end, such as a one-time job, has not failed if its exit status is 0.
+	// A service that is allowed to end, such as a one-time service, has not failed if its exit status is 0.
 	if mayExit := raw.Config[app.KeyExitPolicy] != ""; mayExit && c.checkExitStatus(ctx, s.Name) == nil {
 		return nil
 	}

@@ -15,7 +15,7 @@ type Request struct {
 	Prior    Prior
 	Expected Expected
 	Others   Others
-	// Ended is set if the main processes have exited and are allowed to, as those of a one-time job are. The instances then stay stopped.
+	// Ended is set if the main processes have exited and are allowed to, as those of a one-time service are. The instances then stay stopped.
 	Ended bool
 	// Stopped is set for a service with running = false, always together with Ended. No instance is created or started, even if the rest of the group is.
 	Stopped bool

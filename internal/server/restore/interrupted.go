@@ -87,20 +87,26 @@ func (s *Store) saveInterrupted(ctx context.Context, j Journal, apps []inventory
 
 // keepFromPruning renames the restore point of a journal that won't be rolled back. Pruning goes by the name, so no later apply deletes it.
 func (s *Store) keepFromPruning(ctx context.Context, j Journal) error {
-	found, err := s.withSnapshots(ctx, j.Point)
+	name, err := s.renameAsBefore(ctx, j)
 	if err != nil {
 		return err
 	}
-	name := timestampedName(j.Point.Owner, "before", j.Point.Time)
-	if err := s.renameSnapshots(ctx, found, name); err != nil {
-		return err
-	}
-	if len(found.snapshots) > 0 {
+	if name != "" {
 		s.Volumes.Warn(KeptTitle, "an earlier apply was interrupted, and its old instances have since been started or deleted by hand. "+
 			"The data of %s is not restored, and may have been changed by the new version. To return to the data from %s, set restore_point = %q.",
 			inventory.Joined(j.Apps), j.Point.When(), name)
 	}
 	return nil
+}
+
+// renameAsBefore renames the journal's restore point to one that is never pruned, and returns the new name. That is "" if it has no snapshots.
+func (s *Store) renameAsBefore(ctx context.Context, j Journal) (string, error) {
+	found, err := s.withSnapshots(ctx, j.Point)
+	if err != nil || len(found.snapshots) == 0 {
+		return "", err
+	}
+	name := timestampedName(j.Point.Owner, "before", j.Point.Time)
+	return name, s.renameSnapshots(ctx, found, name)
 }
 
 // KeepAbandoned saves the data that the candidate of an interrupted apply has written as a restore point. It covers only the volumes whose data the

@@ -6,18 +6,20 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/loader"
+	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// addWritten adds to each service its keys as the files have them, with variables instead of their values. It leaves them empty if the files can't be
-// merged in that form, as if a variable names an included file.
+// addWritten adds to each service its keys as the files have them, with variables instead of their values. It leaves them empty for a service of an
+// included file, which has variables of its own, and if the files can't be merged in that form.
 func (r *reader) addWritten(ctx context.Context, services []InspectedService) {
-	model, err := loader.LoadModelWithContext(ctx, r.details, r.configureLoader, func(o *loader.Options) {
-		o.SkipInterpolation, o.SkipValidation, o.SkipNormalization, o.SkipDefaultValues = true, true, true, true
+	details := r.details
+	details.Environment = types.Mapping{} // compose-go fills in `environment: [NAME]` even without interpolation
+	model, _ := loader.LoadModelWithContext(ctx, details, r.configureLoader, func(o *loader.Options) {
+		o.SkipInterpolation, o.SkipValidation, o.SkipNormalization, o.SkipDefaultValues, o.SkipInclude = true, true, true, true, true
 	})
 	for n, s := range services {
 		services[n].WrittenLabels = s.Labels
-		if err == nil {
-			written := asMap(asMap(model["services"])[s.Name])
+		if written := asMap(asMap(model["services"])[s.Name]); written["image"] != nil {
 			services[n].Written, services[n].WrittenLabels, services[n].WrittenEnvironment = written, pairsOf(written["labels"]), pairsOf(written["environment"])
 		}
 	}

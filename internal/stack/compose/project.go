@@ -256,7 +256,8 @@ func distinctSlug(name string) string {
 	if !strings.ContainsFunc(name, func(r rune) bool { return r > unicode.MaxASCII }) {
 		return shortSlug(name)
 	}
-	return strings.TrimPrefix(fmt.Sprintf("%s-%.6s", slugPrefix(asciiWords(name)), digest(norm.NFC.String(name))), "-")
+	name = norm.NFC.String(name) // macOS decomposes the names of files
+	return strings.TrimPrefix(fmt.Sprintf("%s-%.6s", slugPrefix(asciiWords(name)), digest(name)), "-")
 }
 
 // slugPrefix returns the beginning of a slug, which shortSlug never replaces.

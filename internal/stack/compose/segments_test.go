@@ -19,7 +19,7 @@ func TestOnlyServiceAsksItsBridgeOnASharedNetwork(t *testing.T) {
 	in := input(t, files{"compose.yaml": "{services: {proxy: {image: nginx, dns: [192.0.2.53]}}, networks: {default: {name: edge}}}"})
 	p := load(t, in)
 	equal(t, "name server", p.Services[0].App.Config["oci.dns.nameservers"], "")
-	equal(t, notes(p), strings.Contains(notes(p), "dns of proxy"), true)
+	equal(t, "name server behind the launcher", p.Services[0].App.Container.Options.Resolver.Servers, []string{"192.0.2.53"})
 	in.Level = FirstLevel
 	equal(t, "name server as before", load(t, in).Services[0].App.Config["oci.dns.nameservers"], "192.0.2.53")
 }

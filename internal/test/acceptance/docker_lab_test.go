@@ -34,6 +34,8 @@ func TestOfficialDockerNetwork(t *testing.T) { compareWithDocker(t, "network") }
 
 func TestOfficialDockerLife(t *testing.T) { compareWithDocker(t, "life") }
 
+func TestOfficialDockerRun(t *testing.T) { compareWithDocker(t, "run") }
+
 // side is where a scenario runs.
 type side struct {
 	folder  string
@@ -42,6 +44,7 @@ type side struct {
 	restart func() error
 	seen    func(service string) (string, error)
 	exec    func(user, script string) (string, error)
+	run     func(arguments string) (string, error)
 	network func(do func() error) error
 }
 
@@ -127,6 +130,9 @@ func inDocker(t *testing.T, engine *docker.Docker, s scenario) side {
 		exec: func(user, script string) (string, error) {
 			return engine.Run(t.Context(), "docker", "exec", "-u", user, "shop-a-1", "sh", "-c", script)
 		},
+		run: func(arguments string) (string, error) {
+			return engine.Run(t.Context(), "sh", "-c", "cd "+folder+"; "+withInputAndStatus("docker compose run --rm -T "+arguments))
+		},
 		seen: func(service string) (string, error) {
 			return engine.Run(t.Context(), "docker", "exec", "shop-"+service+"-1", "/bin/cat", "/dev/shm/seen")
 		},
@@ -155,6 +161,11 @@ func (s scenario) asStack(on *stage) (seen, said string) {
 		exec: func(user, script string) (string, error) {
 			run.installCommand()
 			return on.shellIn(run).types(0, shellquote.Join("homelabops", "exec", "-T", "-u", user, "shop", "a", "sh", "-c", script)), nil
+		},
+		run: func(arguments string) (string, error) {
+			run.installCommand()
+			flags, rest, _ := strings.Cut(" "+arguments, " a ")
+			return run.tries(withInputAndStatus("homelabops run --rm -T " + flags + " shop a " + rest))
 		},
 		seen: func(service string) (string, error) {
 			if s.Then == "restart" { // downloads from a container that is ending keep Incus from starting it again
@@ -238,6 +249,10 @@ func (s scenario) look(on side) (all string) {
 		output, err := on.exec(user, s.Exec[user])
 		all += fmt.Sprintf("exec as %s: %s (%v)\n", user, strings.TrimSpace(output), err)
 	}
+	for _, arguments := range s.Run {
+		output, err := on.run(arguments + " ")
+		all += fmt.Sprintf("run %s: %s (%v)\n", arguments, strings.TrimSpace(output), err)
+	}
 	for _, address := range s.Connect {
 		all += fmt.Sprintf("%s answers: %t\n", address, on.network(func() error { return knock(address) }) == nil)
 	}
@@ -256,4 +271,9 @@ func knock(address string) error {
 	fmt.Fprint(conn, "GET / HTTP/1.0\r\n\r\n")
 	_, err = conn.Read(make([]byte, 1))
 	return err
+}
+
+// withInputAndStatus returns a script that gives a command one line of input, and prints its standard output and its exit status.
+func withInputAndStatus(command string) string {
+	return "echo typed | " + command + " 2>/dev/null; echo status $?"
 }

@@ -22,6 +22,7 @@ type scenario struct {
 	Stack         string            // further arguments of the stack
 	Then          string            // "restart" restarts service a, and then creates /SERVER/restarted. Anything else is the .env of an update.
 	Exec          map[string]string // shell commands that run in service a afterwards, by their user
+	Run           []string          // the arguments of `run` commands that follow, as in a shell. Each gets the input "typed".
 	Connect       []string          // addresses of the server, such as "tcp 127.0.0.1:80"
 	Rollout       string            // further arguments in the stack's rollout
 	Says          string            // what the plan or the apply must say
@@ -112,6 +113,7 @@ var longForms = map[string]string{
 	"extends":     "file service",
 	"post_start":  "command user working_dir environment",
 	"pre_stop":    "command user working_dir environment",
+	"pre_start":   "command image user working_dir environment",
 }
 
 // writes reports whether a value has a path, in any item of its lists.

@@ -189,10 +189,13 @@ func TestCurrentTerraformInvokesActions(t *testing.T) {
 	s := privateStage(t)
 	run := s.cli()
 	run.w.Env = append(run.w.Env, s.overHTTPS()...)
-	run.file("shop/compose.yaml", `services: {web: {image: "example/service:1", restart: always, volumes: [data:/data]}}`+"\nvolumes: {data: }")
+	run.file("shop/compose.yaml", `services: {web: {image: "example/service:1", restart: always, volumes: [data:/data], environment: {KEY: "${KEY}"}}}
+jobs: {fail: {image: "example/service:1", entrypoint: [sh, -c, "echo the key is ${KEY}; exit 3"], triggers: {manual: true}}}
+volumes: {data: }`)
 
-	config := required + offsite(serverFolder(t)) + stack("shop", backedUp()) + actions
-	for _, name := range []string{"restart", "backup", "switchover"} {
+	config := required + offsite(serverFolder(t)) + stack("shop", backedUp(), `secrets_wo = { KEY = "canary-key" }`, "secrets_wo_version = 1") + actions
+	config += `action "homelabops_run" "failing" {` + "\nconfig {\nname = \"shop\"\nservice = \"fail\"\n}\n}\n"
+	for _, name := range []string{"restart", "backup", "switchover", "run"} {
 		config += fromPage(t, "templates/actions/"+name+".md", "", "hcl")
 	}
 	config = strings.Replace(config, `"pg-db"`, `"store"`, 1)
@@ -212,6 +215,14 @@ func TestCurrentTerraformInvokesActions(t *testing.T) {
 	invoke(0, "backup.shop", "back up to offsite", "of shop is in offsite")
 	if all := s.backups("shop"); len(all) != 1 {
 		t.Errorf("want one backup, got %v", all)
+	}
+	s.inside("shop-web", "touch /data/lock")
+	invoke(0, "run.cleanup", "unlocked")
+	s.prints("shop-web", "ls /data/lock 2>/dev/null | wc -l", "0")
+	invoke(1, "run.failing", "status 3", "the key is ${KEY}")
+	run.installCommand()
+	if out := run.runs("homelabops apply -auto-approve -invoke=action.homelabops_run.cleanup"); strings.Contains(out, `{"`) || !strings.Contains(out, "unlocked") {
+		t.Errorf("homelabops apply prints for an action:\n%s", out)
 	}
 	invoke(0, "switchover.db", "The primary is now store-")
 	invoke(1, "switchover.forced", "only the primary of a postgres App can be forced")

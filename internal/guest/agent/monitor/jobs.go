@@ -30,14 +30,16 @@ type jobReading struct {
 	at time.Time
 }
 
-// jobReadInterval is how often the state of an idle job is read, to notice a manual run. Each read starts a process on the server.
+// jobReadInterval is how often the state of an idle job without a problem is read, to notice a manual run. Each read starts a process on the server.
 const jobReadInterval = time.Minute
 
 // jobState returns the state of a job's instance, and whether it is known.
 func (m *Monitor) jobState(ctx context.Context, i *inventory.Instance) (launcher.JobState, bool) {
 	now, last := m.Clock.Now(), m.jobs[i.Name]
-	next := jobs.NextRun(*launcher.JobOf(i.Config), last.JobState)
-	if isIdle := last.Began.IsZero() && (next.IsZero() || now.Before(next)); isIdle && now.Sub(last.at) < jobReadInterval {
+	job := *launcher.JobOf(i.Config)
+	next := jobs.NextRun(job, last.JobState)
+	isIdle := last.Began.IsZero() && (next.IsZero() || now.Before(next))
+	if isIdle && jobs.Problem(job, last.JobState, now) == "" && now.Sub(last.at) < jobReadInterval {
 		return last.JobState, true
 	}
 

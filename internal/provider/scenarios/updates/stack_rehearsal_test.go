@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
@@ -42,4 +44,23 @@ func TestPlanRefusesARehearsalThatCannotWork(t *testing.T) {
 	s.MustApply(s.Config)
 	shared := Values{"web": Values{"config": Values{"raw.lxc": "lxc.namespace.share.net = 1"}}}
 	Says(t, s.Plan(With(s.Config, "overrides", shared)).Diagnostics, "Change refused", "may reach outside")
+}
+
+func TestJobCannotRunInARehearsal(t *testing.T) {
+	t.Parallel()
+	s := RehearsingShop(t, "btrfs")
+	s.Write("compose.yaml", ShopFile+`jobs: {dump: {image: "registry.example.net/web:${TAG:-1.0.0}", entrypoint: /dump.sh, triggers: {schedule: ["* * * * *"]}}}`)
+	s.MustApply(s.Config)
+
+	onStart, pauses := s.Incus.OnStart, make(chan string, 10)
+	s.Incus.OnStart = func(i incus.Instance) error {
+		if launcher.JobOf(i.Config) != nil {
+			pauses <- i.Config[launcher.PauseKey]
+		}
+		return onStart(i)
+	}
+	s.MustApply(s.Tag("1.1.0"))
+	if len(pauses) != 1 || !launcher.ParsePause(<-pauses).IsForUpdate() {
+		t.Error("want one start of the job, which is the paused one of the real update")
+	}
 }

@@ -39,6 +39,27 @@ services:
       - {command: "sh -c 'echo stop $$(id -u) $$PWD $$V >>/owned/log'", user: root, working_dir: /srv, environment: {V: last}}
     environment: {V: "${V:-1}", STOP: echo $$SIGNAL >>/owned/log, SEE: soon cat /tmp/hooked; cat /owned/log}
 ---
+x-scenario:
+  name: pre_start
+  then: V=2
+  expect: "a: first 0 /srv step\na: second 1000 1\nthen\na: first 0 /srv step\na: second 1000 1\na: first 0 /srv step\na: second 1000 2\n"
+services:
+  a:
+    image: probe
+    user: "1000"
+    entrypoint: [env]
+    command: [probe]
+    volumes: [data:/owned]
+    pre_start:
+      - {command: [sh, -c, "echo first $$(id -u) $$PWD $$V >>/owned/log; chmod 666 /owned/log"], user: root, working_dir: /srv, environment: {V: step}}
+      - {image: probe, command: [sh, -c, "echo second $$(id -u) $$V >>/owned/log"]}
+    environment: {V: "${V:-1}", SEE: cat /owned/log}
+volumes: {data: }
+---
+x-scenario: {name: pre_start that fails, fails: true, expect: fails, says: a-pre-start-0}
+services:
+  a: {image: probe, entrypoint: [env], command: [probe], pre_start: [{command: "false"}]}
+---
 x-scenario: {name: hook that fails, fails: true, expect: fails, says: post_start hook 1 of shop-a failed}
 services:
   a: {image: probe, post_start: [{command: "false"}]}

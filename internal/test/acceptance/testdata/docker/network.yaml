@@ -78,6 +78,32 @@ x-scenario: {name: dns}
 services:
   a: {image: probe, dns: 127.0.0.53, network_mode: bridge, environment: {SEE: grep ^nameserver /etc/resolv.conf}}
 ---
+x-scenario:
+  name: search domain of the server
+  before: "[ -z \"$(grep -v 'nameserver 127.0.0.9' /etc/resolv.conf)\" ]; echo search home.example >>/etc/resolv.conf" # only in a lab's own file
+  after: "! grep -q home.example /etc/resolv.conf || sed -i /home.example/d /etc/resolv.conf"
+x-a: &a {image: probe, environment: {SEE: "soon get db; can 'getent hosts nas'; can 'getent hosts printer'"}}
+services:
+  a: *a
+  b: {<<: *a, dns_search: office.example}
+  c: {<<: *a, dns_search: .}
+  db: {image: probe, networks: {default: {aliases: [nas.home.example, printer.office.example]}}}
+---
+x-scenario: {name: dns beside other services}
+services:
+  a:
+    image: probe
+    dns: 172.30.12.53
+    networks: [default]
+    depends_on: [names]
+    environment: {SEE: "soon get db; soon getent hosts nas.lan; can 'getent hosts missing.lan'"}
+  db: {image: probe}
+  names:
+    image: probe
+    networks: {default: {ipv4_address: 172.30.12.53}}
+    environment: {FIRST: "echo nas.lan 192.0.2.7 >/tmp/names; dnsd -d -c /tmp/names"}
+networks: {default: {ipam: {config: [{subnet: 172.30.12.0/24}]}}}
+---
 x-scenario: {name: one network by name}
 services:
   a: {image: probe, networks: [back], environment: {SEE: "soon get db; ls /sys/class/net | grep eth; cat /sys/class/net/eth0/mtu"}}
