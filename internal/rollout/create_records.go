@@ -40,7 +40,7 @@ func (r *run) recordsFor(ctx context.Context, rep *replica, config map[string]st
 	if rep.Current == nil || rep.Current.Unreachable() {
 		return files, nil
 	}
-	state, err := jobs.StateFile(ctx, r.instances, rep.Current.Name)
+	state, err := jobs.StateFile(ctx, r.instances, rep.Current, *spec.Container.Options.Job)
 	if err != nil {
 		return nil, fmt.Errorf("could not read the runs of %s: %w", rep.Current.Name, err)
 	}

@@ -3,6 +3,7 @@ package stack
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
@@ -31,9 +32,26 @@ func Load(ctx context.Context, a Arguments, existing Services) (*Draft, error) {
 		return nil, err
 	}
 
+	a.Overrides = withPreStartSteps(a.Overrides, project)
 	d := &Draft{Arguments: a, Project: project}
 	d.atStoredLevel = d.readAtStoredLevel(ctx, existing)
 	return d, d.checkOverlay()
+}
+
+// withPreStartSteps returns the overrides with an entry for each step of pre_start. A step has the settings and devices of its service, except for
+// addresses and ports, and must not change the data of a service that stays stopped.
+func withPreStartSteps(overrides map[string]Override, project *compose.Project) map[string]Override {
+	overrides = maps.Clone(overrides)
+	for _, s := range project.Services {
+		if parent, has := overrides[s.Parent]; has {
+			devices := maps.Clone(parent.Devices)
+			maps.DeleteFunc(devices, func(_ string, device map[string]string) bool {
+				return device["type"] == "nic" || device["type"] == "proxy"
+			})
+			overrides[s.Name] = Override{Stopped: parent.Stopped, Config: parent.Config, Devices: devices}
+		}
+	}
+	return overrides
 }
 
 // checkOverlay returns an error if a stack on an overlay uses features that the overlay does not support. An overlay is an OVN network, which the stack

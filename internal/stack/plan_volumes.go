@@ -121,7 +121,7 @@ func (k volumeKeys) incusKeyOf(v renderer.CommonVolume, project *compose.Project
 }
 
 // keepsFormerKey reports whether the data of v is in a volume that an earlier release has created under v.FormerKey. If the files now have several
-// volumes with that key, the data belongs to the one at the path where it is mounted.
+// volumes with that key, the data belongs to the one that has no volume of its own, or else to the one at the path where it is mounted.
 func (k volumeKeys) keepsFormerKey(v renderer.CommonVolume, project *compose.Project) bool {
 	former := k.stack + "-" + v.FormerKey
 	if v.FormerKey == "" || k.exists[v.Name()] || !k.exists[former] {
@@ -135,7 +135,7 @@ func (k volumeKeys) keepsFormerKey(v renderer.CommonVolume, project *compose.Pro
 			case other == nil:
 			case other.Key == v.Key:
 				isAtItsPath = isAtItsPath || k.mountedAt[s.App.Name+":"+mount.Path] == former
-			case cmp.Or(other.FormerKey, other.Key) == v.FormerKey:
+			case cmp.Or(other.FormerKey, other.Key) == v.FormerKey && (other.FormerKey == "" || !k.exists[other.Name()]):
 				hasRival = true
 			}
 		}

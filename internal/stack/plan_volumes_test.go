@@ -21,6 +21,8 @@ func TestWhichFolderKeepsTheVolumeOfAnEarlierRelease(t *testing.T) {
 		{what: "beside a folder with another key", mounts: "./Фото:/b, ./other:/c, /srv:/d", exists: []string{"shop-dir"}, want: true},
 		{what: "beside a new rival", mounts: "./Фото:/a, ./Видео:/b", exists: []string{"shop-dir"}, mountedAt: "/a", want: true},
 		{what: "mounted twice beside a rival", mounts: "./Фото:/a, ./Фото:/c, ./Видео:/b", exists: []string{"shop-dir"}, mountedAt: "/a", want: true},
+		{what: "beside a rival that has its own volume", mounts: "./Видео:/b, ./Фото:/a", exists: []string{"shop-dir", photos}, want: true},
+		{what: "beside a folder whose key it is", mounts: "./Фото:/a, ./_:/b", exists: []string{"shop-dir"}, mountedAt: "/b"},
 		{what: "the new rival", mounts: "./Видео:/b, ./Фото:/a", exists: []string{"shop-dir"}, mountedAt: "/a"},
 		{what: "a new stack", mounts: "./Фото:/a"},
 		{what: "a folder that has its own volume", mounts: "./Фото:/a", exists: []string{"shop-dir", photos}, mountedAt: "/a"},

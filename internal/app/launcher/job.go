@@ -112,8 +112,11 @@ const maxCatchUp = 1000
 // Advance accounts for the scheduled times up to now. At most one of them becomes Due, and the others are missed. The job's container was stopped until
 // stoppedUntil, which may be zero.
 //
-// Handled never moves back, so no time gets a second run if the clock is set back.
+// No time gets a second run if the clock is set back by up to a day. After a larger step, the date was wrong, and waiting for it would silence the job.
 func (s *JobState) Advance(j Job, now, stoppedUntil time.Time) {
+	if s.Handled.Sub(now) > 24*time.Hour {
+		s.Handled = now
+	}
 	for n := 0; ; n++ {
 		at, schedule := j.Next(s.Handled)
 		if at.IsZero() || at.After(now) {

@@ -24,6 +24,7 @@ func TestWhatBecomesOfEachScheduledTime(t *testing.T) {
 		{what: "no schedule", now: hour(5), want: JobState{Handled: hour(1)}},
 		{what: "not yet due", schedules: []Schedule{hourly}, now: hour(1.9), want: JobState{Handled: hour(1)}},
 		{what: "a clock that was set back", schedules: []Schedule{hourly}, now: hour(0.5), want: JobState{Handled: hour(1)}},
+		{what: "a date that was wrong", schedules: []Schedule{hourly}, now: hour(-24), want: JobState{Handled: hour(-24)}},
 		{what: "due", schedules: []Schedule{hourly}, now: hour(2), want: JobState{Handled: hour(2), Due: hour(2)}},
 		{what: "due, and not missed", schedules: []Schedule{skips}, now: hour(2), stoppedUntil: hour(1.5), want: JobState{Handled: hour(2), Due: hour(2)}},
 		{what: "two schedules with one time", schedules: []Schedule{hourly, hourly}, now: hour(2), want: JobState{Handled: hour(2), Due: hour(2)}},

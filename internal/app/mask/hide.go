@@ -18,8 +18,8 @@ type span struct {
 }
 
 // hide replaces every occurrence of a secret in text with ${NAME}. The keys of spellings are the strings to search for: each secret, and its escaped
-// and encoded forms.
-func hide(text string, spellings map[string]spelling) string {
+// and encoded forms. isOutput is set if text is the output of a program, and not a message of the provider.
+func hide(text string, spellings map[string]spelling, isOutput bool) string {
 	if len(spellings) == 0 {
 		return text
 	}
@@ -28,7 +28,7 @@ func hide(text string, spellings map[string]spelling) string {
 	ellipses := indexAll(text, ellipsis)
 	lines := joinLines(text)
 	for value, s := range spellings {
-		if s.isCommonWord {
+		if s.isCommonWord || (s.isOurWord && !isOutput) {
 			spans = append(spans, findAsValue(text, value, s.name)...)
 			continue
 		}

@@ -203,6 +203,7 @@ const (
 // Message returns text in a form that is safe to show: without control sequences, with the secrets hidden, and limited in length.
 func (m *Mask) Message(text string) string {
 	text = Plain(text)
-	m.withLock(func() { text = hide(text, m.hidden()) })
+	const isOutput = false
+	m.withLock(func() { text = hide(text, m.hidden(), isOutput) })
 	return Shorten(shortenLines(text, maxMessageLine), maxMessage)
 }

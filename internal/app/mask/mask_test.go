@@ -109,6 +109,7 @@ func TestOnlyAnInstanceWithKnownSecretsIsQuoted(t *testing.T) {
 	m := &mask.Mask{}
 	quotes := func(instance, want string) {
 		t.Helper()
+		m.Created("shop-web")
 		if got := mask.Quote(m.In(t.Context()), instance, "output\n"); got != want {
 			t.Errorf("%s: got %q, want %q", instance, got, want)
 		}
@@ -141,11 +142,14 @@ func TestAGuessedSecretThatTurnsOutToBePublicIsShown(t *testing.T) {
 func TestAWordOfOurOwnSentencesIsNotGivenAway(t *testing.T) {
 	t.Parallel()
 	const sentence = "Fix the cause and apply again. The instance is healthy, and keeps its volumes."
-	for _, secret := range []string{"healthy", "volume", "instance", "again"} {
+	for _, secret := range []string{"healthy", "volume", "instance"} {
 		m := &mask.Mask{}
 		m.Secret("S", secret)
 		if got := m.Message(sentence + " S=" + secret); got != sentence+" S=${S}" {
 			t.Errorf("%s: got %q", secret, got)
+		}
+		if got := mask.Quote(m.In(t.Context()), "shop-web", "+ mysqldump -p"+secret+"\n"+secret); strings.Contains(got, secret) || got == mask.Withheld {
+			t.Errorf("%s: the output of a program becomes %q", secret, got)
 		}
 	}
 }

@@ -61,11 +61,14 @@ func (m *Mask) knowsSecretsOf(ctx context.Context, instance string) bool {
 }
 
 // Quote prepares the output of an instance for use in a message, or returns Withheld if the Mask in ctx may lack one of the instance's secrets. The
-// secrets themselves are hidden later, by Mask.Message. The instance must still exist, so that its secrets can be read.
+// instance must still exist, so that its secrets can be read.
 func Quote(ctx context.Context, instance, output string) string {
 	output = strings.TrimSpace(Plain(output))
-	if m := Of(ctx); m != nil && output != "" && !m.knowsSecretsOf(ctx, instance) {
+	m := Of(ctx)
+	if m != nil && output != "" && !m.knowsSecretsOf(ctx, instance) {
 		return Withheld
 	}
+	const isOutput = true
+	m.withLock(func() { output = hide(output, m.hidden(), isOutput) })
 	return Shorten(shortenLines(output, maxQuoteLine), maxQuote)
 }

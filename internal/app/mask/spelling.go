@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -17,20 +18,22 @@ import (
 type spelling struct {
 	name        string // the name of the secret, which is shown in its place
 	hideInWords bool   // also hide the string if it is part of a longer word
-	// isCommonWord is set if the secret is a word that the provider's own messages use, such as "password". It is then hidden only where it looks like a
-	// value. Hiding it everywhere would make the messages unreadable, and would let the reader guess the secret.
-	isCommonWord bool
+	// isOurWord is set if the secret is a word of the provider's own messages, and isCommonWord if any program may print it too, such as "password". In
+	// those texts it is hidden only where it looks like a value. Hiding it everywhere would make them unreadable, and would let the reader guess the secret.
+	isOurWord, isCommonWord bool
 	// guessedFrom is the value of the variable that only seems to be a secret. It is not hidden if it turns out to be public.
 	guessedFrom string
 }
+
+var commonWords = strings.Fields("secret secrets password token key default database service stack server backup")
 
 // vocabulary has the words of the provider's own messages, one on each line. `make docs` updates it.
 //
 //go:embed vocabulary.txt
 var vocabulary string
 
-// isCommonWord reports whether hiding text everywhere would also hide a word of the provider's messages, or a part of one.
-func isCommonWord(text string) bool {
+// isOurWord reports whether hiding text everywhere would also hide a word of the provider's messages, or a part of one.
+func isOurWord(text string) bool {
 	text = strings.ToLower(text)
 	if len(text) < minInWordLength {
 		text = "\n" + text + "\n"
@@ -49,7 +52,7 @@ func spellingsOf(value string) map[string]spelling {
 
 	all := map[string]spelling{}
 	for _, text := range escaped {
-		all[text] = spelling{hideInWords: len(text) >= minInWordLength, isCommonWord: isCommonWord(text)}
+		all[text] = spelling{hideInWords: len(text) >= minInWordLength, isOurWord: isOurWord(text), isCommonWord: slices.Contains(commonWords, text)}
 	}
 	if len(value) >= minSecretLength {
 		for _, text := range encodingsOf(value) {

@@ -79,7 +79,9 @@ func signalProgram(number unix.Signal) (found bool) {
 	for _, file := range files {
 		pid, _ := strconv.Atoi(path.Base(path.Dir(file)))
 		status, err := os.ReadFile(file)
-		isOurs := pid == 1 || bytes.HasPrefix(status, []byte("Name:\t"+path.Base(launcher.Path)+"\n"))
+		command, _ := os.ReadFile(path.Dir(file) + "/cmdline")
+		becomesProgram := bytes.HasPrefix(command, []byte(launcher.Path+"\x00"+launcher.Exec+"\x00"))
+		isOurs := pid == 1 || (bytes.HasPrefix(status, []byte("Name:\t"+path.Base(launcher.Path)+"\n")) && !becomesProgram)
 		if err == nil && !isOurs && !bytes.Contains(status, []byte("\nState:\tZ")) {
 			found = unix.Kill(pid, number) == nil || found
 		}

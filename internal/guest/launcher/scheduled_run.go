@@ -7,10 +7,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
@@ -70,18 +71,17 @@ func (r *scheduledRun) lastOutput() string {
 // In Docker, each run has a new container. Here the runs share a root disk, so at least the files in /tmp are removed after each run: a lock file there
 // would block the next run, and other files would fill the disk.
 
-func listTemporaries() []string {
-	files, _ := filepath.Glob("/tmp/*")
-	return files
-}
-
-// removeTemporariesExcept leaves /tmp alone if that is a mount, because a volume may hold data.
-func removeTemporariesExcept(kept []string) {
+// removeTemporaries removes the files in /tmp that were created since a run began. It leaves /tmp alone if that is a mount, because a volume may hold data.
+func removeTemporaries(began time.Time) {
 	if link, _ := os.Readlink("/tmp"); link != "" || isMountPoint("/tmp") {
 		return
 	}
-	for _, file := range listTemporaries() {
-		if !slices.Contains(kept, file) && !hasMountAtOrBelow(file) {
+	const clockTick = 10 * time.Millisecond // the times of files lag by up to this much
+	files, _ := filepath.Glob("/tmp/*")
+	for _, file := range files {
+		var stat unix.Statx_t // its Btime stays zero after an error, and on a file system without that time
+		_ = unix.Statx(unix.AT_FDCWD, file, unix.AT_SYMLINK_NOFOLLOW, unix.STATX_BTIME, &stat)
+		if created := time.Unix(stat.Btime.Sec, int64(stat.Btime.Nsec)); created.Add(clockTick).After(began) && !hasMountAtOrBelow(file) {
 			warnOnError("remove "+file, os.RemoveAll(file))
 		}
 	}

@@ -25,7 +25,6 @@ type jobScheduler struct {
 
 	scheduled   *scheduledRun // nil unless a scheduled run is in progress
 	counts      bool          // the run in progress is of the job's own program, and not of another command
-	temporaries []string      // the files in /tmp before that run
 	clientEnded chan int
 }
 
@@ -76,6 +75,7 @@ func (s *jobScheduler) load() {
 	}
 	if began := s.state.Began; !began.IsZero() {
 		logf("the run of %s was cut off", inUTC(began))
+		removeTemporaries(began)
 		s.state.Record(launcher.JobRun{Began: began, Ended: began, IsCutOff: true})
 	}
 
@@ -163,7 +163,6 @@ func (s *jobScheduler) begin(isScheduled bool) error {
 		s.state = before
 		return errors.Join(err, s.save())
 	}
-	s.temporaries = listTemporaries()
 	return nil
 }
 
@@ -228,7 +227,7 @@ func (s *jobScheduler) end(run launcher.JobRun) {
 	if s.scheduled != nil {
 		run.Output, s.scheduled = s.scheduled.lastOutput(), nil
 	}
-	removeTemporariesExcept(s.temporaries)
+	removeTemporaries(s.state.Began)
 
 	s.advance(time.Time{}) // the times that have passed during the run
 	run.Began, run.Ended = s.state.Began, time.Now()

@@ -16,9 +16,11 @@ import (
 func OpensRunningDatabase(original incus.Instance, replicatesData bool) bool {
 	image := app.UnpackImageConfig(original.Config[app.KeyImageConfig])
 	isDatabase := replicatesData || (image != nil && isDatabaseImage(image.Env))
-	isServer := launcher.JobOf(original.Config) == nil && original.Config[app.KeyExitPolicy] != app.MustEnd
+	settings, _ := launcher.Parse(original.Config[launcher.Key])
+	isServer := settings.Job == nil && original.Config[app.KeyExitPolicy] != app.MustEnd
 	mayRun := original.Status != incus.StatusStopped || app.IsTrue(original.ExpandedConfig[renderer.RestartKey])
-	return isDatabase && isServer && mayRun && app.HasDataDisk(original.ExpandedDevices)
+	hasData := app.HasDataDisk(original.ExpandedDevices) || len(settings.WrittenShares()) > 0
+	return isDatabase && isServer && mayRun && hasData
 }
 
 func isDatabaseImage(env map[string]string) bool {

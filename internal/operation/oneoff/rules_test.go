@@ -30,6 +30,11 @@ func TestWhichCopyOpensARunningDatabase(t *testing.T) {
 		{what: "Valkey", change: image(keys{"VALKEY_VERSION": "9"}), want: true},
 		{what: "an App type such as etcd", change: image(nil), replicatesData: true, want: true},
 		{what: "a database between two crashes", change: func(i *incus.Instance) { stopped(i); i.ExpandedConfig = keys{renderer.RestartKey: "true"} }, want: true},
+		{what: "a database on a share", want: true, change: func(i *incus.Instance) {
+			s := launcher.Settings{Command: []string{"postgres"}}
+			s.Shares = []launcher.Share{{}}
+			i.ExpandedDevices, i.Config[launcher.Key] = nil, s.Text()
+		}},
 		{what: "another program", change: image(keys{"PHP_VERSION": "8"})},
 		{what: "an unknown image", change: func(i *incus.Instance) { delete(i.Config, app.KeyImageConfig) }},
 		{what: "a stopped database", change: stopped},

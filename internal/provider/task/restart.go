@@ -1,6 +1,7 @@
 package task
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,9 +21,13 @@ import (
 // Restart restarts a stack, an App or an instance. For a stack, services selects the services to restart; if it is empty, all services that should be
 // running are restarted.
 func (r Runner) Restart(ctx context.Context, name string, services []string) (rollout.RestartResult, error) {
-	t, err := r.readTarget(ctx, name)
+	project, err := inventory.ReadProject(ctx, r.Client, inventory.NoStates)
+	if err != nil {
+		return rollout.RestartResult{}, err
+	}
+	t, err := r.findTarget(project, name)
 	if err == nil {
-		err = t.checkServices(services)
+		err = cmp.Or(t.checkServices(services), t.checkNotInUse(project, services))
 	}
 	if err != nil {
 		return rollout.RestartResult{}, err

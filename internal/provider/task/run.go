@@ -36,6 +36,8 @@ type Run struct {
 	Confirm func(warning string) error
 	// Attach executes a request, and returns the command's exit status.
 	Attach func(context.Context, Execution) (int, error)
+
+	isConfirmed bool
 }
 
 // Execution is a command that is ready to start.
@@ -67,6 +69,7 @@ func (r Runner) Run(ctx context.Context, run Run) (int, error) {
 		if err != nil {
 			return 0, err
 		}
+		run.isConfirmed = true
 	}
 
 	for _, job := range order[:len(order)-1] {
@@ -201,10 +204,14 @@ func (r Runner) prepareRun(ctx context.Context, run Run) (_ Execution, copied *o
 	}
 
 	settings, _ := launcher.Parse(original.Config[launcher.Key])
-	isCopy := func(raw incus.Instance) bool { return app.OneOffOf(raw.Config) == oneoff.Of(original) && raw.Running() }
+	isRunning, err := r.isJobRunningBesideLauncher(ctx, project, original)
 	switch {
-	case settings.Job != nil && slices.ContainsFunc(project.Instances, isCopy):
+	case err != nil:
+		return Execution{}, nil, err
+	case isRunning:
 		return Execution{}, nil, fmt.Errorf("job %s can't run now, because it is running already", run.Service)
+	case r.opensRunningDatabase(original) && !run.isConfirmed:
+		return Execution{}, nil, fmt.Errorf("the database %s has started meanwhile, so the command was not run", original.Name)
 	case settings.Job != nil && original.Status != incus.StatusStopped && !jobs.IsPausedForUpdate(original.Config):
 		return Execution{Instance: original.Name, Original: original, Post: run.request(settings)}, nil, nil
 	case slices.ContainsFunc(t.instances, mayBeRolledBack):
@@ -218,6 +225,37 @@ func (r Runner) prepareRun(ctx context.Context, run Run) (_ Execution, copied *o
 		return Execution{}, nil, err
 	}
 	return Execution{Instance: copied.Name, Original: original, Post: run.request(copied.Settings)}, copied, nil
+}
+
+// hasRunningCopy reports whether a command of `homelabops run` is running in a copy of an instance.
+func hasRunningCopy(project inventory.Project, original incus.Instance) bool {
+	return slices.ContainsFunc(project.Instances, func(raw incus.Instance) bool { return app.OneOffOf(raw.Config) == oneoff.Of(original) && raw.Running() })
+}
+
+// isJobRunningBesideLauncher reports whether a new run of a job would overlap another without its launcher noticing, because one of the two is in a copy.
+func (r Runner) isJobRunningBesideLauncher(ctx context.Context, project inventory.Project, job incus.Instance) (bool, error) {
+	switch {
+	case launcher.JobOf(job.Config) == nil:
+		return false, nil
+	case hasRunningCopy(project, job):
+		return true, nil
+	case !job.Running() || !jobs.IsPausedForUpdate(job.Config):
+		return false, nil
+	}
+	state, err := jobs.ReadState(ctx, r.Engine.Instances(), job.Name) // the apply may have been killed while it waited for a run
+	return !state.Began.IsZero(), err
+}
+
+// checkNotInUse returns an error if a restart would start a stopped instance while `homelabops run` uses a copy of it. chosen names the services
+// to restart, and is empty for all.
+func (t target) checkNotInUse(project inventory.Project, chosen []string) error {
+	for _, raw := range t.instances {
+		isChosen := slices.Contains(chosen, raw.Config[app.KeyService]) || (len(chosen) == 0 && launcher.JobOf(raw.Config) == nil)
+		if isChosen && raw.Status == incus.StatusStopped && hasRunningCopy(project, raw) {
+			return fmt.Errorf("%s stays stopped, because `homelabops run %s` is using its data. Wait for that command, or end it", raw.Name, oneoff.Of(raw))
+		}
+	}
+	return nil
 }
 
 // mayBeRolledBack reports whether an instance holds the record for rolling back the data of an unfinished apply.

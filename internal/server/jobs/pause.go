@@ -15,6 +15,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
@@ -87,8 +88,11 @@ func IsPausedForUpdate(config map[string]string) bool {
 	return launcher.ParsePause(config[launcher.PauseKey]).IsForUpdate()
 }
 
-// Resume lets the jobs start again, even if ctx is cancelled.
+// Resume lets the jobs start again, even if ctx is cancelled. It does nothing if the lock is lost, because the pause may then be another's.
 func (g Group) Resume(ctx context.Context) error {
+	if errors.Is(context.Cause(ctx), lease.ErrLost) {
+		return nil
+	}
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 	return g.tag(ctx, "")

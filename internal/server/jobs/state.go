@@ -2,13 +2,16 @@ package jobs
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
@@ -28,9 +31,14 @@ func ReadState(ctx context.Context, instances *instance.Client, name string) (la
 }
 
 // StateFile returns the file with which a job's new instance continues where the old one has stopped, so that no run is lost or doubled between them.
-func StateFile(ctx context.Context, instances *instance.Client, old string) (renderer.File, error) {
-	text, _, err := instances.ReadFile(ctx, old, launcher.JobFile)
-	return renderer.File{Path: launcher.JobFile, Content: text, Mode: 0o600}, err
+// job is that of the new instance.
+func StateFile(ctx context.Context, instances *instance.Client, old *inventory.Instance, job launcher.Job) (renderer.File, error) {
+	state, err := ReadState(ctx, instances, old.Name)
+	if before := launcher.JobOf(old.Config); before == nil || !slices.Equal(before.Schedules, job.Schedules) {
+		state.Handled = instances.Clock.Now() // a new schedule has missed nothing
+	}
+	text, _ := json.Marshal(state) // can't fail, because it was read from JSON
+	return renderer.File{Path: launcher.JobFile, Content: string(text), Mode: 0o600}, err
 }
 
 // maxDelay is how long after its time a run may wait for its start before that is a problem. A backup can pause a job for more than MaxWait.

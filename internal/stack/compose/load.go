@@ -352,10 +352,10 @@ func (r *reader) applyOverrides() error {
 		if service == nil {
 			return &Error{Text: fmt.Sprintf("overrides has %q, but the services are: %s", name, strings.Join(names, ", "))}
 		}
+		steps, _ := service["pre_start"].([]any) // each has inherited the keys of the service
 		if image := r.Overrides[name].Image; image != "" {
-			steps, _ := service["pre_start"].([]any)
 			for _, step := range steps {
-				if asMap(step)["image"] == service["image"] { // the step has inherited it
+				if asMap(step)["image"] == service["image"] {
 					asMap(step)["image"] = image
 				}
 			}
@@ -371,6 +371,9 @@ func (r *reader) applyOverrides() error {
 				service["volumes"] = slices.Delete(mounts, n, n+1)
 			case has, key == "healthcheck": // healthcheck is always accepted, because ignoring it also disables the image's check
 				delete(service, key)
+				for _, step := range steps {
+					delete(asMap(step), key)
+				}
 			default:
 				return &Error{r.locate("services." + name),
 					fmt.Sprintf("overrides.%s.ignore has %q, but the service has no such key, and no mount at this path", name, key)}

@@ -74,7 +74,7 @@ func TestOfficialJobDumpsPostgreSQL(t *testing.T) {
 	await(t, "the skipped run is reported", func() bool {
 		return strings.Contains(run.runs("homelabops status shop"), "because the previous run had not ended")
 	})
-	configure(`overrides = { dump = { limits = { processes = 200 } } }`)
+	configure(`overrides = { dump = { config = { "limits.cpu.priority" = "5" } } }`)
 	applying := u.begins("homelabops apply -auto-approve")
 	applying.awaits("wait for the run of job dump")
 	holding.presses(ctrlC)
@@ -237,8 +237,9 @@ func TestOfficialRunRepairsTheBackupOfAnApp(t *testing.T) {
 	run.installCommand()
 	run.runs("homelabops run --entrypoint touch notes /data/rows /data/damaged; homelabops backup notes")
 	run.apply(base)
-	run.runs("incus storage volume list --project " + s.project + " " + s.Pool() + " -f csv -c n type=custom | grep ^notes | xargs -n 1 incus storage volume delete " +
-		"--project " + s.project + " " + s.Pool())
+	for volume := range strings.FieldsSeq(s.incus("storage", "volume", "list", s.Pool(), "notes", "type=custom", "--format", "csv", "--columns", "n")) {
+		s.incus("storage", "volume", "delete", s.Pool(), volume)
+	}
 
 	run.write(notes(backedUp(`restore = "latest"`), `on_failure = "keep"`))
 	u := s.shellIn(run)

@@ -2,6 +2,7 @@ package backups_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/jobs"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/backuptest"
 	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
@@ -113,4 +115,81 @@ func TestMonitorReportsAJobWithoutItsOutput(t *testing.T) {
 		setJobState(w.Shop, launcher.JobState{Last: launcher.JobRun{Began: w.Clock.Now(), Ended: w.Clock.Now()}})
 		w.Hears("RESOLVED")
 	})
+}
+
+func TestOnlyAnUnchangedScheduleMakesUpForTheTimeOfAnUpdate(t *testing.T) {
+	t.Parallel()
+	s, longAgo := NewShop(t), time.Unix(1, 0).UTC()
+	handledAfter := func(triggers string, config Values) time.Time {
+		setJobState(s, launcher.JobState{Handled: longAgo})
+		s.Write("compose.yaml", strings.Replace(withJob, "manual: true", triggers, 1))
+		s.MustApply(config)
+		text, _, _ := s.Incus.File("shop-dump", launcher.JobFile)
+		state, _ := launcher.ParseJobState(string(text))
+		return state.Handled
+	}
+	s.Write("compose.yaml", withJob)
+	s.MustApply(s.Config)
+
+	if !handledAfter(`schedule: ["@daily"]`, s.Config).After(longAgo) {
+		t.Error("a new schedule counts from before its apply")
+	}
+	if !handledAfter(`schedule: ["@daily"]`, s.Tag("1.1.0")).Equal(longAgo) {
+		t.Error("an update has skipped the times that were due")
+	}
+}
+
+func TestStepOfAStoppedServiceDoesNotMigrateItsData(t *testing.T) {
+	t.Parallel()
+	s := NewShop(t)
+	s.Write("compose.yaml", strings.Replace(ShopFile, "entrypoint: /cron.sh", "entrypoint: /cron.sh\n    pid: host\n    pre_start: [{command: migrate}]", 1))
+	const step = "shop-cron-pre-start-0"
+	s.Incus.OnLog = func(string) string { return LxcStarted + LxcStopped }
+	s.Incus.OnStart = func(i incus.Instance) error {
+		if i.Name == step {
+			s.Incus.Meanwhile(1, incustest.To("GET", "/1.0/instances/"+step), func(context.Context) bool { s.Incus.Crash(step); return true })
+		}
+		return nil
+	}
+	overridden := func(config Values, isRunning bool) Values {
+		return Overriding(config, "cron", Values{"running": isRunning, "ignore": []any{"pid"}, "config": Values{"limits.cpu.priority": "5"}})
+	}
+	s.MustApply(overridden(s.Config, true))
+	s.MustApply(overridden(s.Config, false))
+	s.MustApply(overridden(s.Tag("1.1.0"), false))
+
+	if config := s.ConfigOf(step); config[app.KeyVersion] != "1.0.0" || config["limits.cpu.priority"] != "5" {
+		t.Errorf("the step has the version %s, and the priority %q", config[app.KeyVersion], config["limits.cpu.priority"])
+	}
+}
+
+// The release 025ea623 gave ./café the volume that ./caf gets.
+func TestFolderKeepsTheVolumeOfAnEarlierReleaseInARecovery(t *testing.T) {
+	t.Parallel()
+	repository := backuptest.NewRepository()
+	mounting := func(mounts string) string {
+		return strings.ReplaceAll(ShopFile, "[media:/media]", "[media:/media, "+mounts+"]")
+	}
+	s, offsite := BackedUpShop(t, repository)
+	for _, mounts := range []string{"./caf:/a", "./café:/a, ./cafè:/b"} {
+		s.Write("compose.yaml", mounting(mounts))
+		s.MustApply(s.Config)
+		if mounts == "./caf:/a" {
+			s.Must(s.Incus.SetVolumeContent("default", "shop-dir-caf", "photos"))
+		}
+		s.Must(offsite.BackUpNow("shop"))
+
+		next := NewShop(t)
+		next.RunningOffsite(repository)
+		next.Write("compose.yaml", mounting(strings.Replace(mounts, "caf:", "café:", 1)))
+		config := BackedUp(next.Config, "restore", "latest")
+		next.MustApply(config)
+		next.MustBeSettled(config)
+		web, _ := next.Incus.Instance("shop-web")
+		for _, device := range web.Devices {
+			if content, _ := next.Incus.VolumeContent("default", device["source"]); device["path"] == "/a" && content != "photos" {
+				t.Errorf("%s: the folder has the volume %s with %q", mounts, device["source"], content)
+			}
+		}
+	}
 }
