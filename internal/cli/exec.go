@@ -167,6 +167,9 @@ func (f *execFlags) request(ctx context.Context, on server, r replica, command [
 	maps.Copy(variables, post.Environment)
 	launch.Variables = variables
 	launch.User = user
+	if f.user != "" {
+		launch.UserGroups = nil
+	}
 	launch.Dir = cmp.Or(f.folder, launch.Dir, r.Config["oci.cwd"])
 	post.Environment = map[string]string{launcher.Variable: launch.Text()}
 	post.Command = append([]string{launcher.Path, launcher.Exec}, command...)

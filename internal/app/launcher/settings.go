@@ -44,6 +44,8 @@ type Settings struct {
 	Dir     string   `json:"dir,omitempty"`
 	// EntrypointWords is how many words of Command stay if the user gives another command.
 	EntrypointWords int `json:"entrypoint_words,omitempty"`
+	// UserGroups are the supplementary groups of the image's own user. Unlike Groups, they don't apply to another user.
+	UserGroups []string `json:"user_groups,omitempty"`
 	// IsOneOff makes the launcher wait for one command of the subcommand Attach, and stop the container when that has ended.
 	IsOneOff bool `json:"one_off,omitempty"`
 	// Variables holds the environment variables that Incus can't pass: empty ones, those with a line break, and the image's HOME.

@@ -148,6 +148,7 @@ func TestAWordOfOurOwnSentencesIsNotGivenAway(t *testing.T) {
 		if got := m.Message(sentence + " S=" + secret); got != sentence+" S=${S}" {
 			t.Errorf("%s: got %q", secret, got)
 		}
+		m.Created("shop-web")
 		if got := mask.Quote(m.In(t.Context()), "shop-web", "+ mysqldump -p"+secret+"\n"+secret); strings.Contains(got, secret) || got == mask.Withheld {
 			t.Errorf("%s: the output of a program becomes %q", secret, got)
 		}

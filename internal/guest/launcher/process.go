@@ -28,7 +28,7 @@ const switchUserCapabilities = 1<<unix.CAP_SETUID | 1<<unix.CAP_SETGID | 1<<unix
 func execCommand(s launcher.Settings, command []string) error {
 	passwd, _ := os.ReadFile("/etc/passwd") // an image may lack both files
 	group, _ := os.ReadFile("/etc/group")
-	account, err := launcher.FindAccount(cmp.Or(s.User, strconv.Itoa(os.Getuid())), s.Groups, string(passwd), string(group))
+	account, err := launcher.FindAccount(cmp.Or(s.User, strconv.Itoa(os.Getuid())), slices.Concat(s.Groups, s.UserGroups), string(passwd), string(group))
 	if err != nil {
 		return err
 	}

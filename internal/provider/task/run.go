@@ -289,7 +289,10 @@ func (r Runner) keepRepairs(ctx context.Context, t target) error {
 
 // request returns the request that has the launcher start the command. s holds the settings of that launcher.
 func (run Run) request(s launcher.Settings) incus.ExecPost {
-	s.User, s.Dir = cmp.Or(run.User, s.User), cmp.Or(run.Dir, s.Dir)
+	if run.User != "" {
+		s.User, s.UserGroups = run.User, nil
+	}
+	s.Dir = cmp.Or(run.Dir, s.Dir)
 	variables := map[string]string{}
 	maps.Copy(variables, s.Variables)
 	maps.Copy(variables, run.Variables)

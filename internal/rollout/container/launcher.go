@@ -135,7 +135,7 @@ func (s *Setup) launcherSettings(spec renderer.Spec) launcher.Settings {
 	settings.Daemon = settings.Init && c.Init && !s.App.IsService() // the program may move itself to the background
 
 	if c.User == "" { // if a user is configured, the launcher looks up that user's groups itself
-		settings.Groups = slices.Concat(settings.Groups, s.supplementaryGroups(spec))
+		settings.UserGroups = s.supplementaryGroups(spec)
 	}
 	for _, host := range c.Hosts {
 		settings.Hosts = append(settings.Hosts, strings.Replace(host.Address, renderer.HostGateway, s.networks.gateway, 1)+"\t"+host.Name)

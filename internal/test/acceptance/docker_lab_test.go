@@ -30,7 +30,7 @@ func TestOfficialDockerFolders(t *testing.T) { compareWithDocker(t, "folders") }
 
 func TestOfficialDockerFiles(t *testing.T) { compareWithDocker(t, "files") }
 
-func TestOfficialDockerNetwork(t *testing.T) { compareWithDocker(t, "network") }
+func TestOfficialDockerNetwork(t *testing.T) { compareWithDocker(t, "network", "example/dnsmasq:1") }
 
 func TestOfficialDockerLife(t *testing.T) { compareWithDocker(t, "life") }
 
@@ -48,9 +48,9 @@ type side struct {
 	network func(do func() error) error
 }
 
-func compareWithDocker(t *testing.T, topic string) {
+func compareWithDocker(t *testing.T, topic string, furtherImages ...string) {
 	t.Parallel()
-	l, engine := lab.Attach(t), docker.Start(t, "library/probe", "library/capable", "library/dropping")
+	l, engine := lab.Attach(t), docker.Start(t, append(furtherImages, "library/probe", "library/capable", "library/dropping")...)
 	holdImage(t, l, "library/probe:latest", topic)
 	totals := map[string]int{}
 	for _, s := range scenarios(t, topic) {
@@ -273,7 +273,7 @@ func knock(address string) error {
 	return err
 }
 
-// withInputAndStatus returns a script that gives a command one line of input, and prints its standard output and its exit status.
+// withInputAndStatus returns a script that gives a command one line of input, and prints its standard output, and its exit status after a failure.
 func withInputAndStatus(command string) string {
-	return "echo typed | " + command + " 2>/dev/null; echo status $?"
+	return "echo typed | " + command + " 2>/dev/null || echo status $?"
 }

@@ -74,7 +74,7 @@ func TestOfficialJobDumpsPostgreSQL(t *testing.T) {
 	await(t, "the skipped run is reported", func() bool {
 		return strings.Contains(run.runs("homelabops status shop"), "because the previous run had not ended")
 	})
-	configure(`overrides = { dump = { config = { "limits.cpu.priority" = "5" } } }`)
+	configure(`overrides = { dump = { config = { "user.note" = "5" } } }`)
 	applying := u.begins("homelabops apply -auto-approve")
 	applying.awaits("wait for the run of job dump")
 	holding.presses(ctrlC)
@@ -305,7 +305,7 @@ func TestOfficialJobsOnACluster(t *testing.T) {
 	}
 	run.apply(config("m2"))
 	says(t, run.runs("homelabops run shop fetch"), "1000 got 1")
-	says(t, run.runs("homelabops run --entrypoint wget spread here -q -T 10 -O - http://there:8080/release"), "1")
+	says(t, run.runs("homelabops run --entrypoint wget spread here -q -O - http://there:8080/release"), "1")
 
 	run.apply(config("m3"))
 	says(t, run.runs("homelabops status shop"), "job fetch ended with status 0")

@@ -152,14 +152,14 @@ func TestStepOfAStoppedServiceDoesNotMigrateItsData(t *testing.T) {
 		return nil
 	}
 	overridden := func(config Values, isRunning bool) Values {
-		return Overriding(config, "cron", Values{"running": isRunning, "ignore": []any{"pid"}, "config": Values{"limits.cpu.priority": "5"}})
+		return Overriding(config, "cron", Values{"running": isRunning, "ignore": []any{"pid"}, "config": Values{"user.note": "5"}})
 	}
 	s.MustApply(overridden(s.Config, true))
 	s.MustApply(overridden(s.Config, false))
 	s.MustApply(overridden(s.Tag("1.1.0"), false))
 
-	if config := s.ConfigOf(step); config[app.KeyVersion] != "1.0.0" || config["limits.cpu.priority"] != "5" {
-		t.Errorf("the step has the version %s, and the priority %q", config[app.KeyVersion], config["limits.cpu.priority"])
+	if config := s.ConfigOf(step); config[app.KeyVersion] != "1.0.0" || config["user.note"] != "5" {
+		t.Errorf("the step has the version %s, and the note %q", config[app.KeyVersion], config["user.note"])
 	}
 }
 

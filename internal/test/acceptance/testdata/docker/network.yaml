@@ -99,9 +99,9 @@ services:
     environment: {SEE: "soon get db; soon getent hosts nas.lan; can 'getent hosts missing.lan'"}
   db: {image: probe}
   names:
-    image: probe
+    image: example/dnsmasq:1
+    command: [--no-hosts, "--host-record=nas.lan,192.0.2.7", --local=/#/]
     networks: {default: {ipv4_address: 172.30.12.53}}
-    environment: {FIRST: "echo nas.lan 192.0.2.7 >/tmp/names; dnsd -d -c /tmp/names"}
 networks: {default: {ipam: {config: [{subnet: 172.30.12.0/24}]}}}
 ---
 x-scenario: {name: one network by name}
