@@ -18,13 +18,14 @@ const (
 
 // firstOutput returns how long a command takes to print its first line. shell runs a script in the folder of the project.
 func (w twins) firstOutput(command string, shell func(script string) (string, error)) time.Duration {
-	out, err := shell("date +%s%N; " + command + " 2>/dev/null | { read -r line; date +%s%N; cat >/dev/null; echo $line; }")
+	const now = "read -r now _ </proc/uptime; echo $now" // in steps of 10 ms; the `date` beside Docker has only seconds
+	out, err := shell(now + "; " + command + " 2>/dev/null | { read -r line; " + now + "; cat >/dev/null; echo $line; }")
 	w.must(err)
-	var began, ended int64
-	if _, err := fmt.Sscanf(out, "%d\n%d\nfirst\n", &began, &ended); err != nil {
+	var began, ended float64
+	if _, err := fmt.Sscanf(out, "%f\n%f\nfirst\n", &began, &ended); err != nil {
 		w.b.Fatalf("%s: %v\n%s", command, err, out)
 	}
-	return time.Duration(ended - began)
+	return time.Duration((ended - began) * float64(time.Second))
 }
 
 func (w twins) measureRun(int) {

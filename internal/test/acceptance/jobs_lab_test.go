@@ -283,10 +283,62 @@ func TestOfficialJobsInARestrictedProject(t *testing.T) {
 	atSecond(5)
 	u.types(0, "homelabops status shop", "job fetch ended with status 0")
 	u.types(0, "homelabops run shop fetch", "1000 got 1")
+	u.types(0, "homelabops apply -auto-approve -replace=homelabops_stack.shop; homelabops run shop fetch", "1000 got 1")
 	u.types(0, "homelabops run --entrypoint '' notes -- sh -c 'echo repaired >/data/state'")
 	u.prints("notes", "cat /data/state", "repaired")
 	u.hasNoOneOff()
 	u.plansNothing()
+}
+
+func TestOfficialJobWaitsForTheApplyAfterAKilledOne(t *testing.T) {
+	s := newStage(t)
+	run := s.cli()
+	run.file("shop/compose.yaml", jobsInPlaces)
+	run.apply(s.provider() + stack("shop"))
+	run.file("shop/compose.yaml", strings.ReplaceAll(jobsInPlaces, "service:1", "service:2"))
+	run.killAt("take restore point")
+	s.expireLocks()
+
+	u := s.shellIn(run)
+	runs := func() int { return strings.Count(run.runs("homelabops logs shop fetch"), "begins at") }
+	before := runs()
+	atSecond(5)
+	u.types(0, "homelabops status shop", "PROBLEM", "interrupted")
+	if runs() != before {
+		t.Error("the job has run during the unfinished update")
+	}
+	u.types(0, "homelabops apply -auto-approve")
+	await(t, "the run is made up for", func() bool { return strings.Contains(run.runs("homelabops logs shop fetch"), "1000 got 2") })
+	u.plansNothing()
+}
+
+const withOfelia = `services:
+  ofelia: {image: mcuadros/ofelia, volumes: ["/var/run/docker.sock:/var/run/docker.sock:ro"], environment: {TZ: Europe/Berlin}}
+  web:
+    image: example/service:1
+    restart: always
+    environment: [WORD]
+    volumes: [./data:/data]
+    labels:
+      ofelia.enabled: "true"
+      ofelia.job-exec.note.schedule: "@every 1m"
+      ofelia.job-exec.note.command: sh -c 'echo "$$WORD ${WORD}" >/data/note'
+`
+
+func TestOfficialJobsOfOfeliaRun(t *testing.T) {
+	t.Parallel()
+	s := privateStage(t)
+	run := s.cli()
+	run.w.Env = append(run.w.Env, s.overHTTPS()...)
+	run.file("srv/shop/compose.yaml", withOfelia)
+	run.file("srv/shop/.env", "WORD=acorn")
+	run.file("terraform.tfvars", fmt.Sprintf("backup_repository = %q\nbackup_password = \"not-a-real-secret\"\n", serverFolder(t)))
+	run.installCommand()
+
+	run.apply(run.runs("homelabops init srv"))
+	atSecond(5)
+	s.prints("shop-web", "cat /data/note", "acorn acorn")
+	run.settled()
 }
 
 func TestOfficialJobsOnACluster(t *testing.T) {
