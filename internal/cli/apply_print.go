@@ -140,7 +140,8 @@ func (a *applyReport) show(e terraform.Event) {
 		a.showMessage(brief.MessageOf(e.Diagnostic))
 	case "apply_complete":
 		if e.Hook.IsChange() {
-			a.printStep(fmt.Sprintf("%s: %s after %s", name, cmp.Or(pastTenses[string(e.Hook.Action)], "done"), time.Duration(e.Hook.ElapsedSeconds)*time.Second))
+			verb := cmp.Or(pastTenses[string(e.Hook.Action)], "done")
+			a.printStep(fmt.Sprintf("%s: %s after %s", name, verb, time.Duration(e.Hook.ElapsedSeconds)*time.Second))
 		}
 	case "apply_progress": // this provider's resources report their progress in the steps file instead
 		if isOtherProvider && math.Mod(e.Hook.ElapsedSeconds, foreignProgressSeconds) == 0 {

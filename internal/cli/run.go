@@ -86,7 +86,8 @@ func (f *runFlags) describe(cmd *cobra.Command) (run task.Run, err error) {
 		Variables: map[string]string{}, Confirm: func(warning string) error { return f.confirm(cmd, warning) },
 	}
 	if len(f.envFiles) > 0 {
-		if run.Variables, err = dotenv.GetEnvFromFile(nil, f.envFiles); err != nil {
+		run.Variables, err = dotenv.GetEnvFromFile(nil, f.envFiles)
+		if err != nil {
 			return run, err
 		}
 	}

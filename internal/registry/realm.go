@@ -46,6 +46,7 @@ func needsAlias(realm, server *url.URL) bool {
 // reveal points a request for the alias to the actual realm.
 func (l *lanRealm) reveal(request *http.Request) {
 	if actual := l.actual.Load(); actual != nil && request.URL.Host == realmAlias {
-		request.URL.Scheme, request.URL.Host, request.Host = actual.Scheme, actual.Host, actual.Host
+		request.URL.Scheme, request.URL.Host = actual.Scheme, actual.Host
+		request.Host = actual.Host
 	}
 }

@@ -13,7 +13,8 @@ func hour(h float64) time.Time {
 }
 
 func TestWhatBecomesOfEachScheduledTime(t *testing.T) {
-	hourly, queues, skips := Schedule{Cron: "0 * * * *"}, Schedule{Cron: "0 * * * *", Queues: true}, Schedule{Cron: "0 * * * *", SkipsMissed: true}
+	hourly := Schedule{Cron: "0 * * * *"}
+	queues, skips := Schedule{Cron: hourly.Cron, Queues: true}, Schedule{Cron: hourly.Cron, SkipsMissed: true}
 	for _, c := range []struct {
 		what              string
 		schedules         []Schedule

@@ -43,12 +43,12 @@ func startResolver(bridge, own netip.Addr) error {
 	if err != nil {
 		return err
 	}
-	defer udp.Close()
+	defer func() { _ = udp.Close() }()
 	tcp, err := net.ListenTCP("tcp4", net.TCPAddrFromAddrPort(anyPort))
 	if err != nil {
 		return err
 	}
-	defer tcp.Close()
+	defer func() { _ = tcp.Close() }()
 
 	udpFile, udpErr := udp.File()
 	tcpFile, tcpErr := tcp.File()
@@ -56,7 +56,8 @@ func startResolver(bridge, own netip.Addr) error {
 		return err
 	}
 	process := exec.Command(launcher.Path, resolverCommand, bridge.String(), own.String())
-	process.ExtraFiles, process.Stderr, process.SysProcAttr = []*os.File{udpFile, tcpFile}, os.Stderr, &syscall.SysProcAttr{Setsid: true}
+	process.ExtraFiles, process.Stderr = []*os.File{udpFile, tcpFile}, os.Stderr
+	process.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := errors.Join(process.Start(), udpFile.Close(), tcpFile.Close()); err != nil {
 		return err
 	}
@@ -124,7 +125,7 @@ func (r resolver) serveTCP(listener net.Listener) {
 			continue
 		}
 		go func() {
-			defer conn.Close()
+			defer func() { _ = conn.Close() }()
 			for query, err := readMessage("tcp", conn); err == nil; query, err = readMessage("tcp", conn) {
 				if response, err := r.resolve("tcp", query); err != nil || writeMessage("tcp", conn, response) != nil {
 					return
@@ -182,7 +183,7 @@ func exchange(network, server string, query []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	if err := errors.Join(conn.SetDeadline(time.Now().Add(queryTimeout)), writeMessage(network, conn, query)); err != nil {
 		return nil, err
 	}

@@ -176,7 +176,8 @@ func (s *jobScheduler) startIfDue() {
 	logf("the run that was due at %s begins at %s", inUTC(due), inUTC(s.state.Began))
 	s.counts = true
 	var err error
-	if s.scheduled, err = startScheduledRun(s.Settings); err != nil {
+	s.scheduled, err = startScheduledRun(s.Settings)
+	if err != nil {
 		warnOnError("start the program", err)
 		s.end(launcher.JobRun{Status: launcher.NotRun, Output: err.Error()})
 	}

@@ -29,7 +29,10 @@ func TestWhichCopyOpensARunningDatabase(t *testing.T) {
 		{what: "PostgreSQL", change: func(*incus.Instance) {}, want: true},
 		{what: "Valkey", change: image(keys{"VALKEY_VERSION": "9"}), want: true},
 		{what: "an App type such as etcd", change: image(nil), replicatesData: true, want: true},
-		{what: "a database between two crashes", change: func(i *incus.Instance) { stopped(i); i.ExpandedConfig = keys{renderer.RestartKey: "true"} }, want: true},
+		{what: "a database between two crashes", want: true, change: func(i *incus.Instance) {
+			stopped(i)
+			i.ExpandedConfig = keys{renderer.RestartKey: "true"}
+		}},
 		{what: "a database on a share", want: true, change: func(i *incus.Instance) {
 			s := launcher.Settings{Command: []string{"postgres"}}
 			s.Shares = []launcher.Share{{}}
@@ -64,10 +67,11 @@ func TestACopyTakesNoAddressAndNoPort(t *testing.T) {
 		{app.LogDevice, keys{"type": "disk", "source": "shop-web.log"}, none},
 		{"port", keys{"type": "proxy", "listen": "tcp:0.0.0.0:80"}, none},
 		{"socket", keys{"type": "proxy", "bind": "instance", "listen": "unix:/run/docker.sock"}, nil},
-		{"eth0", keys{"type": "nic", "network": "a", "hwaddr": "1", "host_name": "v", "ipv4.address": "10.0.0.2", "ipv6.address": "fd00::2", "security.acls": "shop"},
-			keys{"type": "nic", "network": "a", "security.acls": "shop"}},
+		{"eth0", keys{"type": "nic", "network": "a", "hwaddr": "1", "host_name": "v", "ipv4.address": "10.0.0.2", "ipv6.address": "fd00::2", "mtu": "1400"},
+			keys{"type": "nic", "network": "a", "mtu": "1400"}},
 		{"eth0", keys{"type": "nic", "nictype": "macvlan", "hwaddr": "1"}, keys{"type": "nic", "nictype": "macvlan"}},
-		{"eth2", keys{"type": "nic", "network": "b", "ipv4.routes": "10.1.0.0/24", "ipv6.address": "none"}, keys{"type": "nic", "network": "b", "ipv6.address": "none"}},
+		{"eth2", keys{"type": "nic", "network": "b", "ipv4.routes": "10.1.0.0/24", "ipv6.address": "none"},
+			keys{"type": "nic", "network": "b", "ipv6.address": "none"}},
 		{"eth2", keys{"type": "nic", "nictype": "bridged", "hwaddr": "1"}, keys{"type": "nic", "nictype": "bridged"}},
 		{"eth2", keys{"type": "nic", "nictype": "physical", "parent": "enp3s0"}, none},
 		{launcher.LANDevice, keys{"type": "nic", "nictype": "bridged", "parent": "br0"}, none},

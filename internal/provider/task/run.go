@@ -65,7 +65,7 @@ func (r Runner) Run(ctx context.Context, run Run) (int, error) {
 		return 0, err
 	}
 	if r.opensRunningDatabase(original) {
-		err := run.Confirm(fmt.Sprintf("%s is a running database, and the command gets its data. A second server or a repair tool would damage it", original.Name))
+		err := run.Confirm(original.Name + " is a running database, and the command gets its data. A second server or a repair tool would damage it")
 		if err != nil {
 			return 0, err
 		}

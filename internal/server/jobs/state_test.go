@@ -25,7 +25,10 @@ func TestProblemsOfAJob(t *testing.T) {
 			launcher.JobState{Handled: three, Last: launcher.JobRun{Ended: three, Status: 2, Output: "a secret"}}, "has failed with status 2 at " + at,
 		},
 		"a reboot": {
-			launcher.JobState{Handled: three, Last: launcher.JobRun{Began: three, IsCutOff: true}, Missed: launcher.Missed{Count: 1, Latest: three, Reason: launcher.WasStopped}},
+			launcher.JobState{
+				Handled: three, Last: launcher.JobRun{Began: three, IsCutOff: true},
+				Missed: launcher.Missed{Count: 1, Latest: three, Reason: launcher.WasStopped},
+			},
 			"was cut off in its run of " + at + ", and has missed its run of " + at + ", because its container was stopped",
 		},
 		"a run that never ends": {

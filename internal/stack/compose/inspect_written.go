@@ -15,12 +15,15 @@ func (r *reader) addWritten(ctx context.Context, services []InspectedService) {
 	details := r.details
 	details.Environment = types.Mapping{} // compose-go fills in `environment: [NAME]` even without interpolation
 	model, _ := loader.LoadModelWithContext(ctx, details, r.configureLoader, func(o *loader.Options) {
-		o.SkipInterpolation, o.SkipValidation, o.SkipNormalization, o.SkipDefaultValues, o.SkipInclude = true, true, true, true, true
+		o.SkipInterpolation, o.SkipValidation = true, true
+		o.SkipNormalization, o.SkipDefaultValues = true, true
+		o.SkipInclude = true
 	})
 	for n, s := range services {
 		services[n].WrittenLabels = s.Labels
 		if written := asMap(asMap(model["services"])[s.Name]); written["image"] != nil {
-			services[n].Written, services[n].WrittenLabels, services[n].WrittenEnvironment = written, pairsOf(written["labels"]), pairsOf(written["environment"])
+			services[n].Written = written
+			services[n].WrittenLabels, services[n].WrittenEnvironment = pairsOf(written["labels"]), pairsOf(written["environment"])
 		}
 	}
 }

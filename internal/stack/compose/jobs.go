@@ -59,7 +59,8 @@ func (r *reader) moveJobsToServices() error {
 			}
 		}
 		delete(job, "triggers")
-		r.jobs[name], services[name], order[name] = written, job, node
+		r.jobs[name], services[name] = written, job
+		order[name] = node
 	}
 	r.rawProject["services"] = services
 	delete(r.rawProject, "jobs")

@@ -258,7 +258,8 @@ func (c *converter) checkApp() {
 
 	for _, key := range slices.Sorted(maps.Keys(c.rawKeys)) {
 		text, _ := json.Marshal(c.rawKeys[key]) // a value that JSON can't encode is not a string, so it is no secret
-		allowsSecret := slices.Contains([]string{"environment", "command", "entrypoint", "healthcheck", "labels", "pre_start", "post_start", "pre_stop"}, key) ||
+		allowsSecret := slices.Contains([]string{"environment", "command", "entrypoint", "healthcheck", "labels"}, key) ||
+			slices.Contains([]string{"pre_start", "post_start", "pre_stop"}, key) ||
 			TreatmentOf(key) != Honoured
 		if !allowsSecret && renderer.HasPlaceholder(string(text)) && len(c.errs) == 0 {
 			c.reject(key, "%s has a secret. %s", key, secretAdvice)

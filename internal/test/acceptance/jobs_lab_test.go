@@ -115,7 +115,7 @@ const fragileShop = `services:
     image: example/service:1
     restart: always
     ports: ["39771:8080"]
-    entrypoint: [sh, -c, 'if [ $$# -gt 0 ]; then exec "$$@"; fi; if [ -e /data/damaged ]; then echo "the index is damaged, $$KEY"; exit 1; fi; exec service', --]
+    entrypoint: [sh, -c, '[ $$# = 0 ] || exec "$$@"; if [ -e /data/damaged ]; then echo "the index is damaged, $$KEY"; exit 1; fi; exec service', --]
     environment: {KEY: "key=${PASSWORD}"}
     healthcheck: {test: pidof httpd, interval: 1s}
     depends_on: [store]

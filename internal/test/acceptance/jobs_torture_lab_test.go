@@ -13,7 +13,11 @@ import (
 
 // Each run of tick takes 20 seconds, and writes to one volume at its beginning, and to the database and another volume at its end.
 const tickingShop = `services:
-  db: {image: "postgres:17.6", restart: always, environment: {POSTGRES_HOST_AUTH_METHOD: trust, POSTGRES_PASSWORD: a-password}, volumes: [db:/var/lib/postgresql/data]}
+  db:
+    image: postgres:17.6
+    restart: always
+    environment: {POSTGRES_HOST_AUTH_METHOD: trust, POSTGRES_PASSWORD: a-password}
+    volumes: [db:/var/lib/postgresql/data]
   web:
     image: example/service:${TAG}
     restart: always
@@ -52,7 +56,8 @@ func TestTortureOfficialJobRunsEachMinute(t *testing.T) {
 	run.file("shop/compose.yaml", tickingShop)
 	base := s.provider() + offsite(serverFolder(t))
 	config := func(tag int) string {
-		return base + strings.Replace(stack("shop", fmt.Sprintf("variables = { TAG = %d }", tag), backedUp()), quickStack, `rollout = { healthy_deadline = "30s" }`, 1)
+		shop := stack("shop", fmt.Sprintf("variables = { TAG = %d }", tag), backedUp())
+		return base + strings.Replace(shop, quickStack, `rollout = { healthy_deadline = "30s" }`, 1)
 	}
 	run.apply(config(1))
 	run.installCommand()
@@ -89,7 +94,8 @@ func TestTortureOfficialJobRunsEachMinute(t *testing.T) {
 		return all
 	}
 	begun, ended := find(`^begin (\d+)`), find(`^end (\d+)`)
-	served, doubled, reported := map[string]bool{}, 0, 0
+	served := map[string]bool{}
+	doubled, reported := 0, 0
 	for _, due := range find(`was due at (.*?) UTC`) {
 		if served[due] {
 			doubled++

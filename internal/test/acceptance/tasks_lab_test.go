@@ -221,7 +221,8 @@ volumes: {data: }`)
 	s.prints("shop-web", "ls /data/lock 2>/dev/null | wc -l", "0")
 	invoke(1, "run.failing", "status 3", "the key is ${KEY}")
 	run.installCommand()
-	if out := run.runs("homelabops apply -auto-approve -invoke=action.homelabops_run.cleanup"); strings.Contains(out, `{"`) || !strings.Contains(out, "unlocked") {
+	out := run.runs("homelabops apply -auto-approve -invoke=action.homelabops_run.cleanup")
+	if strings.Contains(out, `{"`) || !strings.Contains(out, "unlocked") {
 		t.Errorf("homelabops apply prints for an action:\n%s", out)
 	}
 	invoke(0, "switchover.db", "The primary is now store-")

@@ -109,7 +109,8 @@ func TestMonitorReportsAJobWithoutItsOutput(t *testing.T) {
 		w.Hears()
 
 		setJobState(w.Shop, launcher.JobState{Last: launcher.JobRun{Began: w.Clock.Now(), Ended: w.Clock.Now(), Status: 3, Output: "canary"}})
-		if got := strings.Join(w.Ear.Listen(2*time.Minute), "\n"); !strings.Contains(got, "job dump of shop has failed with status 3") || strings.Contains(got, "canary") {
+		got := strings.Join(w.Ear.Listen(2*time.Minute), "\n")
+		if !strings.Contains(got, "job dump of shop has failed with status 3") || strings.Contains(got, "canary") {
 			t.Errorf("the reports are %q", got)
 		}
 		setJobState(w.Shop, launcher.JobState{Last: launcher.JobRun{Began: w.Clock.Now(), Ended: w.Clock.Now()}})

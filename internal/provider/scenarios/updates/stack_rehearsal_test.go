@@ -49,7 +49,8 @@ func TestPlanRefusesARehearsalThatCannotWork(t *testing.T) {
 func TestJobCannotRunInARehearsal(t *testing.T) {
 	t.Parallel()
 	s := RehearsingShop(t, "btrfs")
-	s.Write("compose.yaml", ShopFile+`jobs: {dump: {image: "registry.example.net/web:${TAG:-1.0.0}", entrypoint: /dump.sh, triggers: {schedule: ["* * * * *"]}}}`)
+	s.Write("compose.yaml", ShopFile+`jobs:
+  dump: {image: "registry.example.net/web:${TAG:-1.0.0}", entrypoint: /dump.sh, triggers: {schedule: ["* * * * *"]}}`)
 	s.MustApply(s.Config)
 
 	onStart, pauses := s.Incus.OnStart, make(chan string, 10)
