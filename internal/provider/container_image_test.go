@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
@@ -39,7 +40,7 @@ func TestContainerSettingsReachTheInstance(t *testing.T) {
 		for key, want := range map[string]string{
 			"oci.entrypoint": "/bin/web --title 'My web'", "oci.uid": "1000", "oci.gid": "2000", "oci.cwd": "/srv",
 			"raw.lxc": "lxc.signal.halt = SIGINT\nlxc.execute.cmd =\nlxc.init.cmd = \"/.launcher\"\n" +
-				"lxc.init.uid = 0\nlxc.init.gid = 0\nlxc.init.cwd = /",
+				"lxc.init.uid = 0\nlxc.init.gid = 0\nlxc.init.cwd = /\n" + launcher.ServerResolvConfLine,
 			"oci.dns.nameservers": "192.0.2.53",
 		} {
 			if i.Config[key] != want {

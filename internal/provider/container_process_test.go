@@ -59,7 +59,7 @@ func TestProcessAndStopSignalOfANewContainer(t *testing.T) {
 			r.MustBeSettled(config)
 			want := "lxc.signal.halt = " + tc.signal
 			if tc.command != "" {
-				want += "\nlxc.execute.cmd =\nlxc.init.cmd = \"/.launcher\"\nlxc.init.uid = 0\nlxc.init.gid = 0"
+				want += "\nlxc.execute.cmd =\nlxc.init.cmd = \"/.launcher\"\nlxc.init.uid = 0\nlxc.init.gid = 0\n" + launcher.ServerResolvConfLine
 			}
 			if got := w.LaunchOf("web-g0"); strings.Join(got.Command, "|") != tc.command || got.Init != (tc.arguments["init"] != nil) {
 				t.Errorf("the launcher gets %+v", got)

@@ -3,6 +3,7 @@ package provider_test
 import (
 	"context"
 	"encoding/base64"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -63,25 +64,39 @@ var placesOfASecret = map[string]string{
 
 func TestAFailedHookTellsNoSecret(t *testing.T) {
 	t.Parallel()
+	const hidden = "login ${PASSWORD}"
 	for place, keys := range placesOfASecret {
-		t.Run(place, func(t *testing.T) {
-			s := newTeller(t, keys)
-			s.MustApply(withPassword(s.Config, toldPassword, 1))
-			keepsCanary(t, s.Apply(withPassword(s.Tag("1.1.0"), toldPassword, 1)), "Hook failed", "login ${PASSWORD}")
-			keepsCanary(t, s.Apply(withPassword(s.Config, "edited", 1)), "Hook failed", mask.Withheld)
-			keepsCanary(t, s.Apply(withPassword(s.Config, toldPassword, 2)), "Hook failed", mask.Withheld)
-			keepsCanary(t, s.Apply(With(withPassword(s.Config, toldPassword, 2), "running", false)), "Hook failed", mask.Withheld)
-			s.MustApply(withPassword(s.Config, toldPassword, 2))
-			keepsCanary(t, s.Destroy(), "Hook failed", mask.Withheld)
-		})
+		for wantAfterEdit, isListed := range map[string]bool{hidden: true, mask.Withheld: false} {
+			t.Run(fmt.Sprint(place, ", listed: ", isListed), func(t *testing.T) {
+				s := newTeller(t, keys)
+				apply := func(config Values) []*tfprotov6.Diagnostic {
+					defer forgetSecretsUnless(isListed, s)
+					return s.Apply(config)
+				}
+				s.MustNot("apply", apply(withPassword(s.Config, toldPassword, 1)))
+				keepsCanary(t, apply(withPassword(s.Tag("1.1.0"), toldPassword, 1)), "Hook failed", hidden)
+				keepsCanary(t, apply(withPassword(s.Config, "edited", 1)), "Hook failed", wantAfterEdit)
+				keepsCanary(t, apply(withPassword(s.Config, toldPassword, 2)), "Hook failed", wantAfterEdit)
+				keepsCanary(t, apply(With(withPassword(s.Config, toldPassword, 2), "running", false)), "Hook failed", wantAfterEdit)
+				s.MustNot("apply", apply(withPassword(s.Config, toldPassword, 2)))
+				keepsCanary(t, s.Destroy(), "Hook failed", wantAfterEdit)
+			})
+		}
+	}
+}
+
+// forgetSecretsUnless makes the service's instance look like one of an earlier release, which has no list of its secrets.
+func forgetSecretsUnless(isListed bool, s *Shop) {
+	if !isListed {
+		s.Edit("shop-web", func(i *incus.Instance) { delete(i.Config, app.KeySecrets) })
 	}
 }
 
 func TestAFailedHookTellsNoFormerValueOfAFile(t *testing.T) {
 	t.Parallel()
 	for file, c := range map[string]struct{ keys, prefix, want string }{
-		".env":      {`command: ["web", "--login=${LOGIN}"]`, "LOGIN=", mask.Withheld},
-		"login.txt": {"secrets: [login]\nsecrets: {login: {file: login.txt}}", "", mask.Withheld},
+		".env":      {`command: ["web", "--login=${LOGIN}"]`, "LOGIN=", "login ${LOGIN}"},
+		"login.txt": {"secrets: [login]\nsecrets: {login: {file: login.txt}}", "", "login ${login}"},
 		"web.env":   {"env_file: web.env", "LOGIN=", "login ${LOGIN}"},
 	} {
 		t.Run(file, func(t *testing.T) {
@@ -118,8 +133,12 @@ func TestAPlanAfterAnEditOfASecretTellsNotTheFormerOne(t *testing.T) {
 
 	for _, keys := range placesOfASecret {
 		s := newTeller(t, keys)
-		check(s.TestResource, "shop-web", s.Config, mask.Withheld)
+		check(s.TestResource, "shop-web", s.Config, "login ${PASSWORD}")
 	}
+	unlisted := newTeller(t, placesOfASecret["the command"])
+	unlisted.MustApply(withPassword(unlisted.Config, toldPassword, 1))
+	forgetSecretsUnless(false, unlisted)
+	check(unlisted.TestResource, "shop-web", unlisted.Config, mask.Withheld)
 	check(NewStackWorld(t).App(), "web", Keeper(Values{"image": "registry.example.net/web:1.0.0"}), "login ${PASSWORD}")
 }
 

@@ -371,3 +371,24 @@ func TestOfficialJobsOnACluster(t *testing.T) {
 	}
 	says(t, run.runs("homelabops status"), "node m3 is offline")
 }
+
+func TestOfficialManualOnJobs(t *testing.T) {
+	const page, heading = "templates/guides/jobs.md", "Run a job on a schedule"
+	r := newLearner(t, "jobs")
+	const database = `services: {db: {image: "postgres:17.6", restart: always, environment: {POSTGRES_PASSWORD: "${DB_PASSWORD}"}}}` + "\n"
+	inLab := strings.NewReplacer("postgres:17", "postgres:17.6", "0 3 * * *", "* * * * *")
+	r.cli.file("compose.yaml", database+inLab.Replace(fromPage(t, page, heading, "yaml")))
+	r.edits("main.tf", `= "dashboard"`, `= "shop"`)
+	r.sets(quickStack + "\n" + `secrets_wo = { DB_PASSWORD = "correct-horse" }` + "\nsecrets_wo_version = 1")
+	r.cli.installCommand()
+	r.types(0, "homelabops apply -auto-approve >/dev/null 2>&1")
+
+	atSecond(5)
+	outputHas(t, r.types(0, "homelabops status shop"), "job dump of shop has failed with status 1")
+	r.inside("shop-db", psql("create database shop"))
+	for line := range strings.Lines(fromPage(t, page, heading, "shell")) {
+		r.types(0, strings.TrimSpace(line))
+	}
+	outputHas(t, r.read("shop.sql"), "PostgreSQL database dump complete")
+	r.cli.destroy()
+}
