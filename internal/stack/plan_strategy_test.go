@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -218,15 +219,17 @@ func TestAJobStopsServicesOnlyIfItsVolumesMustBePrepared(t *testing.T) {
 		anUpdate
 		want string
 	}{
-		"a new job":                            {add(dump), "replace"},
-		"a new job with another kind of mount": {add(strings.Replace(dump, "db:/data", "/srv/dumps:/data", 1)), "replace"},
-		"another image":                        {edit("dump:1", "dump:2"), "replace: dump"},
-		"another schedule":                     {edit("manual: true", `schedule: ["@daily"]`), "replace: dump"},
-		"a new job with files to copy":         {add(strings.Replace(dump, "db:/data", ".:/data", 1)), stopsAllAndDump},
-		"a new job with a folder to adopt":     {withAdopted, stopsAllAndDump},
-		"another mount":                        {edit("[db:/data], triggers", "[db:/other], triggers"), stopsAllAndDump},
-		"a job with its own IDs":               {withOwnIDs, stopsAllAndDump},
-		"a removed job":                        {edit(dump, "# none"), "in-place"},
+		"a new job": {add(dump), "replace"},
+		"a new job with an external volume": {anUpdate{
+			from: "volumes: {db: }", to: "volumes: {db: , dumps: {external: true}}\n" + strings.Replace(dump, "db:/data", "dumps:/data", 1),
+		}, "replace"},
+		"another image":                    {edit("dump:1", "dump:2"), "replace: dump"},
+		"another schedule":                 {edit("manual: true", `schedule: ["@daily"]`), "replace: dump"},
+		"a new job with files to copy":     {add(strings.Replace(dump, "db:/data", ".:/data", 1)), stopsAllAndDump},
+		"a new job with a folder to adopt": {withAdopted, stopsAllAndDump},
+		"another mount":                    {edit("[db:/data], triggers", "[db:/other], triggers"), stopsAllAndDump},
+		"a job with its own IDs":           {withOwnIDs, stopsAllAndDump},
+		"a removed job":                    {edit(dump, "# none"), "in-place"},
 	} {
 		c.what, c.anUpdate.want = what, c.want
 		c.check(t)
@@ -309,9 +312,28 @@ func TestPortsThatLeadToDataCloseForARestorePoint(t *testing.T) {
 	}
 }
 
+func TestOnlyAProxyThatReadsLabelsClosesWithoutReachingData(t *testing.T) {
+	for _, c := range []struct {
+		proxy     page.Proxy
+		hasSocket bool
+		want      bool
+	}{{page.Relay, true, true}, {page.Relay, false, false}, {page.NoProxy, true, false}} {
+		change := anUpdate{file: postgresShop, from: "web:1", to: "web:2"}.plan(t)
+		s := change.Services[slices.IndexFunc(change.Services, func(s ServiceChange) bool { return s.Name == "clock" })]
+		s.Want.Page.Proxy = c.proxy
+		if c.hasSocket {
+			s.Want.App.Container.Options.Docker.Paths = []string{"/var/run/docker.sock"}
+		}
+		if got := change.closesPorts(s); got != c.want {
+			t.Errorf("%+v: got %t", c, got)
+		}
+	}
+}
+
 func TestWhichRootDiskARollbackResets(t *testing.T) {
 	cache := strings.Replace(postgresShop, "example/clock", "redis", 1)
 	called := strings.Replace(postgresShop, "MODE: a", "MODE: clock", 1)
+	asJob := strings.Replace(cache, `  clock: {image: "redis:1", restart: always`, "jobs:\n  clock: {image: redis, triggers: {manual: true}", 1)
 	for want, updates := range map[plan.RootDisk][]anUpdate{
 		plan.ResetDisk:        {{what: "a cache", file: cache}, {what: "a cache that reads a volume", file: cache, clock: `volumes: ["db:/a:ro"]`}},
 		plan.ResetDiskIfQuick: {{what: "a service with a client", file: called}},
@@ -323,6 +345,7 @@ func TestWhichRootDiskARollbackResets(t *testing.T) {
 			{what: "a cache with a volume", file: cache, clock: "volumes: [/data]"},
 			{what: "a cache that is replaced", file: cache, from: "redis:1", to: "redis:2"},
 			{what: "a cache that is stopped", file: cache, both: overrides(Override{Stopped: true}), known: instanceOf("clock", halted)},
+			{what: "a job, whose root disk has the record of its runs", file: asJob},
 			{what: "no restore point", file: cache, to: "web:1"},
 			{what: "a move", file: cache, both: onM1, known: onCluster("m2")},
 		},

@@ -18,7 +18,7 @@ func TestWhichFolderKeepsTheVolumeOfAnEarlierRelease(t *testing.T) {
 	}{
 		{what: "the only folder", mounts: "./Фото:/a", exists: []string{"shop-dir"}, mountedAt: "/a", want: true},
 		{what: "the only folder, at another path", mounts: "./Фото:/b", exists: []string{"shop-dir"}, mountedAt: "/a", want: true},
-		{what: "beside a folder with another key", mounts: "./Фото:/b, ./other:/c, /srv:/d", exists: []string{"shop-dir"}, want: true},
+		{what: "beside a folder with another key", mounts: "./Фото:/b, ./other:/c, outside:/d", exists: []string{"shop-dir"}, want: true},
 		{what: "beside a new rival", mounts: "./Фото:/a, ./Видео:/b", exists: []string{"shop-dir"}, mountedAt: "/a", want: true},
 		{what: "mounted twice beside a rival", mounts: "./Фото:/a, ./Фото:/c, ./Видео:/b", exists: []string{"shop-dir"}, mountedAt: "/a", want: true},
 		{what: "beside a rival that has its own volume", mounts: "./Видео:/b, ./Фото:/a", exists: []string{"shop-dir", photos}, want: true},
@@ -28,7 +28,7 @@ func TestWhichFolderKeepsTheVolumeOfAnEarlierRelease(t *testing.T) {
 		{what: "a folder that has its own volume", mounts: "./Фото:/a", exists: []string{"shop-dir", photos}, mountedAt: "/a"},
 		{what: "a name in ASCII", mounts: "./plain:/a", exists: []string{"shop-"}},
 	} {
-		project := draftOf(t, "services: {web: {image: example/web, volumes: ["+c.mounts+"]}}").Project
+		project := draftOf(t, "services: {web: {image: example/web, volumes: ["+c.mounts+"]}}\nvolumes: {outside: {external: true}}").Project
 		k := volumeKeys{stack: "shop", exists: map[string]bool{}, mountedAt: map[string]string{"shop-web:" + c.mountedAt: "shop-dir"}}
 		for _, name := range c.exists {
 			k.exists[name] = true
