@@ -333,7 +333,7 @@ func TestOnlyAProxyThatReadsLabelsClosesWithoutReachingData(t *testing.T) {
 func TestWhichRootDiskARollbackResets(t *testing.T) {
 	cache := strings.Replace(postgresShop, "example/clock", "redis", 1)
 	called := strings.Replace(postgresShop, "MODE: a", "MODE: clock", 1)
-	asJob := strings.Replace(called, `  clock: {image: "example/clock:1", restart: always`, "jobs:\n  clock: {image: example/clock, triggers: {manual: true}", 1)
+	asJob := strings.Replace(called, `  clock: {image: "example/clock:1", restart: always`, "jobs:\n  clock: {image: clock, triggers: {manual: true}", 1)
 	for want, updates := range map[plan.RootDisk][]anUpdate{
 		plan.ResetDisk:        {{what: "a cache", file: cache}, {what: "a cache that reads a volume", file: cache, clock: `volumes: ["db:/a:ro"]`}},
 		plan.ResetDiskIfQuick: {{what: "a service with a client", file: called}},
