@@ -117,7 +117,7 @@ func (f *runFlags) confirm(cmd *cobra.Command, warning string) error {
 		return fmt.Errorf("%s. %s. To run it anyway, add --yes", warning, advice)
 	}
 
-	cmd.PrintErrf("%s.\n%s.\nRun it anyway? [y/N] ", warning, advice)
+	cmd.PrintErrf("Warning: %s.\n%s.\nRun it anyway? [y/N] ", warning, advice)
 	answers := make(chan string, 1)
 	go func() {
 		line, _ := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')

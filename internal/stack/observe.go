@@ -26,6 +26,8 @@ type Service struct {
 	// Listings holds the digests of the descriptions under which a homelabops_docker_socket, an emulated Docker API, lists the instances as containers.
 	// It is empty unless the Incus project has such a socket.
 	Listings []string `json:"listings,omitempty"`
+	// SharedAt maps each path at which the service mounts shared storage to its folder there.
+	SharedAt map[string]string `json:"shared_at,omitempty"`
 
 	Observed inventory.App            `json:"-"` // the instances, as read from the server
 	Rendered map[string]plan.Rendered `json:"-"` // Config, rendered for each replica; nil unless its hashes match the instances
@@ -163,6 +165,10 @@ func (s *Service) readDetails(ctx context.Context, e *rollout.Engine) (err error
 	s.Listings = listingsOf(s.Observed)
 	if s.record != nil {
 		s.summary = s.record.Summary
+		s.SharedAt = map[string]string{}
+		for _, v := range s.record.Config.load().App.Container.Options.SharedVolumes {
+			s.SharedAt[v.Path] = v.Folder
+		}
 		rendered, err := plan.Render(ServiceKind, s.record.Config.load())
 		// Trust the recorded configuration only if it renders, and reproduces both hashes on the instance: that of the settings which need a new
 		// instance (Cold, stored as Tags.Spec), and that of the settings which are updated in place.

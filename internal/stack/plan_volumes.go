@@ -49,8 +49,11 @@ func knownVolumes(stack string, all Services) volumeKeys {
 
 // knownFolders is like knownVolumes, for shared storage. Each folder is treated as an Incus volume whose key is the folder's base name.
 func knownFolders(stack string, all Services) volumeKeys {
-	k := volumeKeys{stack: stack, exists: map[string]bool{}, byDockerName: map[string]string{}}
-	for _, s := range all {
+	k := volumeKeys{stack: stack, exists: map[string]bool{}, byDockerName: map[string]string{}, mountedAt: map[string]string{}}
+	for appName, s := range all {
+		for at, folder := range s.SharedAt {
+			k.mountedAt[appName+":"+at] = k.volumeOf(folder)
+		}
 		for named, folder := range s.SharedNamed {
 			k.byDockerName[named] = k.volumeOf(folder)
 		}

@@ -65,7 +65,7 @@ func (r Runner) Run(ctx context.Context, run Run) (int, error) {
 		return 0, err
 	}
 	if r.opensRunningDatabase(original) {
-		err := run.Confirm(original.Name + " is a running database, and the command gets its data. A second server or a repair tool would damage it")
+		err := run.Confirm("the database " + original.Name + " is running, and the command gets its data. A second server or a repair tool would damage it")
 		if err != nil {
 			return 0, err
 		}
@@ -252,7 +252,8 @@ func (t target) checkNotInUse(project inventory.Project, chosen []string) error 
 	for _, raw := range t.instances {
 		isChosen := slices.Contains(chosen, raw.Config[app.KeyService]) || (len(chosen) == 0 && launcher.JobOf(raw.Config) == nil)
 		if isChosen && raw.Status == incus.StatusStopped && hasRunningCopy(project, raw) {
-			return fmt.Errorf("%s stays stopped, because `homelabops run %s` is using its data. Wait for that command, or end it", raw.Name, oneoff.Of(raw))
+			return fmt.Errorf("the instance %s stays stopped, because `homelabops run %s` is using its data. Wait for that command, or end it",
+				raw.Name, oneoff.Of(raw))
 		}
 	}
 	return nil

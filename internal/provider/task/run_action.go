@@ -42,7 +42,7 @@ func newRunAction() action.Action {
 		Attributes: map[string]schema.Attribute{
 			"name":        schema.StringAttribute{Required: true, MarkdownDescription: "Name of the stack or the App."},
 			"service":     schema.StringAttribute{Optional: true, MarkdownDescription: "Service or job of the stack."},
-			"command":     texts("Command, which follows the entrypoint. Defaults to the command of the job, the service or the App."),
+			"command":     texts("Command, which is passed to the entrypoint as arguments. Defaults to the command of the job, the service or the App."),
 			"entrypoint":  texts("Replaces the entrypoint. An empty list removes it."),
 			"environment": schema.MapAttribute{Optional: true, ElementType: types.StringType, MarkdownDescription: "Additional variables."},
 			"user":        schema.StringAttribute{Optional: true, MarkdownDescription: "`USER` or `USER:GROUP`, by name or number."},

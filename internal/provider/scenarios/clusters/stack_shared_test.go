@@ -298,3 +298,27 @@ func TestRenamedStackRefusesAFolderWithOtherFiles(t *testing.T) {
 	nas.put(folder, nas.below(sharedShop+"/uploads"))
 	s.MustApply(renamed)
 }
+
+// The release 025ea623 gave ./café the folder that ./caf gets.
+func TestSecondFolderOutsideASCIIDoesNotEmptyTheFirst(t *testing.T) {
+	t.Parallel()
+	s, nas := newUploads(t, HomeCluster...)
+	mounting := func(mounts string, folders ...string) Values {
+		s.Write("compose.yaml", strings.Replace(uploadFile, "uploads:/data", mounts, 1))
+		volumes := Values{}
+		for _, folder := range folders {
+			volumes[folder] = uploads()["uploads"]
+		}
+		return With(s.Config, "volumes", volumes)
+	}
+	s.MustApply(mounting("./caf:/data", "./caf"))
+	nas.add(sharedShop+"/dir-caf/photo", true)
+
+	s.MustApply(mounting("./café:/data", "./café"))
+	both := mounting("./café:/data, ./cafè:/more", "./café", "./cafè")
+	s.MustApply(both)
+	s.MustBeSettled(both)
+	if got := s.LaunchOf(s.InstanceOf("web")).SharedVolumes; got[0].Folder != sharedShop+"/dir-caf" || got[1].Folder == got[0].Folder {
+		t.Errorf("web mounts %+v", got)
+	}
+}
