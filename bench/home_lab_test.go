@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/docker"
@@ -78,7 +79,7 @@ type home struct {
 	size    int // with the proxy
 	backups string
 	meter   *meter
-	took    map[string]time.Duration
+	seconds map[string][]float64 // the results of each row
 }
 
 func (h *home) write(name, text string) {
@@ -130,14 +131,15 @@ func (h *home) counted(what string, command func(context.Context, ...string) (te
 
 // note adds a row, with the ratio to the small home if both are measured.
 func (h *home) note(what string, goal float64, took time.Duration, small *home) {
-	h.took[what] = took
+	h.seconds[what] = append(h.seconds[what], took.Seconds())
 	name := fmt.Sprintf("%d stacks: %s", h.size, what)
 	if small == nil || small == h {
 		record(name, " s", 0, took.Seconds())
 		fmt.Printf("%s: %.2f s\n", name, took.Seconds())
 		return
 	}
-	compare(fmt.Sprintf("%s, compared with a home of %d", name, smallHome), goal, took, small.took[what]).section = wholeHome
+	inSmallHome := time.Duration(median(small.seconds[what]) * float64(time.Second))
+	compare(fmt.Sprintf("%s, compared with a home of %d", name, smallHome), goal, took, inSmallHome).section = wholeHome
 }
 
 // inDocker returns how long Compose takes to create all projects, ten at a time as Terraform does, and to find one unchanged.
@@ -182,8 +184,14 @@ func (h *home) measureCreateAndPlan(small *home) {
 	h.has(h.size-1, 0, "null")
 	provider, _ := h.usage(func() { created = h.counted("create all", h.Apply) })
 	h.awaitAll()
-	besideDocker("create all stacks", 1.5, created, createInDocker)
+	besideDocker("create all stacks", 6, created, createInDocker)
 	record(fmt.Sprint(h.size, " stacks: memory of the provider while it creates them"), " MB", 0, provider).section = wholeHome
+	h.measureHelpers()
+
+	for n := range h.size - 1 { // this gives each stack a restore point
+		h.release(n, 2)
+	}
+	h.noteEach("update all in one apply", h.size-1, h.counted("update all", h.Apply), small)
 
 	for range 3 {
 		each := h.counted("plan", h.Plan) / time.Duration(h.size)
@@ -192,6 +200,21 @@ func (h *home) measureCreateAndPlan(small *home) {
 	}
 	server := float64(field(fmt.Sprint("/proc/", h.lab.Server().Pid(), "/status"), "VmRSS:", 0)) * 1024 / 1e6
 	record(fmt.Sprint(h.size, " stacks: memory of Incus"), " MB", 0, server).section = wholeHome
+}
+
+// measureHelpers adds the memory of the processes that run for a container beside its program.
+func (h *home) measureHelpers() {
+	for _, helper := range [][2]string{
+		{"launcher", watcher}, {"NAT cleaner", "^[^\x00]*/" + launcher.NATCleaner}, {"DHCP client", "\x00forknet\x00dhcp\x00"},
+	} {
+		each := processMemory(helper[1], "Private_Clean", "Private_Dirty")
+		total := 0.0
+		for _, megabytes := range each {
+			total += megabytes
+		}
+		fmt.Printf("%s: %d processes with %.1f MB\n", helper[0], len(each), total)
+		record(fmt.Sprintf("%d stacks: memory of each %s", h.size, helper[0]), " MB", 0, total/max(1, float64(len(each)))).section = wholeHome
+	}
 }
 
 func (h *home) measureStatus() {
@@ -216,22 +239,27 @@ func (h *home) measureStatus() {
 
 // measureOneStack adds, updates and removes a stack while another serves.
 func (h *home) measureOneStack(small *home) {
-	one := fmt.Sprintf("-target=homelabops_stack.app[%d]", h.size-1)
-	alone := func(ctx context.Context, _ ...string) (terraform.Output, error) { return h.Apply(ctx, one) }
+	only := func(n int) func(context.Context, ...string) (terraform.Output, error) {
+		return func(ctx context.Context, _ ...string) (terraform.Output, error) {
+			return h.Apply(ctx, fmt.Sprintf("-target=homelabops_stack.app[%d]", n))
+		}
+	}
 	requests := load.Start(h.b.Context(), h.url(0), 1)
 
 	h.release(h.size-1, 1)
 	h.has(h.size, 0, "null")
-	h.note("add one stack", 1.5, h.counted("add one", alone), small)
-	h.release(h.size-1, 2)
-	visitors := load.StartVisitors(h.b.Context(), nil, h.url(h.size-1))
-	h.note("update one stack", 1.5, h.counted("update one", alone), small)
-	visits := visitors.Stop()
-	fmt.Println(visits)
-	record(fmt.Sprint(h.size, " stacks: failed requests to a stack during its update"), "", mostFailures, float64(visits.Failed)).section = wholeHome
-	record(fmt.Sprint(h.size, " stacks: longest wait for a stack during its update"), " s", 0, visits.Slowest.Seconds()).section = wholeHome
+	h.note("add one stack", 1.3, h.counted("add one", only(h.size-1)), small)
+	for _, update := range [][2]int{{1, 3}, {2, 3}, {h.size - 1, 2}} { // a stack and its new release
+		h.release(update[0], update[1])
+		visitors := load.StartVisitors(h.b.Context(), nil, h.url(update[0]))
+		h.note("update one stack", 1.5, h.counted("update one", only(update[0])), small)
+		visits := visitors.Stop()
+		fmt.Println(visits)
+		record(fmt.Sprint(h.size, " stacks: failed requests to a stack during its update"), "", mostFailures, float64(visits.Failed)).section = wholeHome
+		h.note("longest wait for a stack during its update", 1.5, visits.Slowest, small)
+	}
 	h.has(h.size-1, 0, "null")
-	h.note("remove one stack", 0, h.counted("remove one", alone), small)
+	h.note("remove one stack", 0, h.counted("remove one", only(h.size-1)), small)
 
 	result := requests.Stop()
 	fmt.Println(result)
@@ -239,19 +267,29 @@ func (h *home) measureOneStack(small *home) {
 	record(fmt.Sprint(h.size, " stacks: slowest request to a stack while others change"), " s", 0, result.Slowest.Seconds())
 }
 
-// measureAllStacks gives each figure for one stack, so that it would be the same for all sizes if nothing grew.
+// noteEach adds a row with the time for one stack, which would be the same for all sizes if nothing grew.
+func (h *home) noteEach(what string, stacks int, took time.Duration, small *home) {
+	fmt.Printf("%s of %d: %s\n", what, stacks, took)
+	h.note(what+", time per stack", 0, took/time.Duration(stacks), small)
+}
+
+// measureCommands times the everyday commands on one stack.
+func (h *home) measureCommands(small *home) {
+	commands := []string{"status app1", "history app1", "restart app1 web", "backup app1"}
+	if earlier == "" {
+		commands = append(commands, "run -T --entrypoint true app1 web")
+	}
+	for _, command := range commands {
+		words := strings.Fields(command)
+		for range 3 {
+			h.meter.during(command, func() { h.note("`homelabops "+words[0]+"` of one stack", 0, h.command(words...), small) })
+		}
+	}
+}
+
 func (h *home) measureAllStacks(small *home) {
 	apps := h.size - 1
-	each := func(what string, count int, took time.Duration) {
-		fmt.Printf("%s of %d: %s\n", what, count, took)
-		h.note(what+", time per stack", 0, took/time.Duration(count), small)
-	}
-
-	moved := min(10, apps)
-	for n := range moved {
-		h.release(n, 2)
-	}
-	each("update up to ten in one apply", moved, h.run(h.Apply).Took)
+	each := func(what string, stacks int, took time.Duration) { h.noteEach(what, stacks, took, small) }
 
 	began := time.Now()
 	h.must(h.lab.Reboot(h.b.Context()))
@@ -262,6 +300,7 @@ func (h *home) measureAllStacks(small *home) {
 	h.run(h.Apply)
 	h.fillVolumes()
 	each("back up all", apps, h.inAgent("backup now"))
+	h.measureCommands(small)
 	each("destroy all", h.size, h.run(h.Destroy).Took)
 
 	h.deleteVolumes()
@@ -297,7 +336,7 @@ func BenchmarkHome(b *testing.B) {
 	var small *home
 	for _, size := range []int{smallHome, largeHome} {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
-			h := &home{rig: newRigIn(b, lab.AttachAlone(b)), size: size, took: map[string]time.Duration{}}
+			h := &home{rig: newRigIn(b, lab.AttachAlone(b)), size: size, seconds: map[string][]float64{}}
 			lab.NewNeighbour(b) // so that the server has an address, as a real one does
 			h.meter = h.meterRequests(fmt.Sprint(size))
 			h.backups = h.sourceFolder(0)

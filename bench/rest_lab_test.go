@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"testing"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 const (
 	restingServices = 60
 	restingTime     = time.Minute
+	watcher         = "^/.launcher\x00watch\x00$"
 )
 
 // busyTime returns the CPU time that the whole machine uses in restingTime.
@@ -33,11 +35,12 @@ func busyTime() time.Duration {
 	return time.Duration(read()-before) * tick
 }
 
-// launcherMemory returns the sum of some lines of smaps_rollup, in MB, for each process on this machine that has a command line.
-func launcherMemory(commandLine string, lines ...string) (all []float64) {
+// processMemory returns the sum of some lines of smaps_rollup, in MB, for each process on this machine whose command line matches a pattern.
+func processMemory(pattern string, lines ...string) (all []float64) {
+	commandLine := regexp.MustCompile(pattern)
 	processes, _ := filepath.Glob("/proc/[0-9]*")
 	for _, process := range processes {
-		if command, _ := os.ReadFile(process + "/cmdline"); string(command) != commandLine {
+		if command, _ := os.ReadFile(process + "/cmdline"); !commandLine.Match(command) {
 			continue
 		}
 		kilobytes := 0
@@ -75,8 +78,7 @@ func BenchmarkAtRest(b *testing.B) {
 
 	w.apply()
 	here := busyTime()
-	const watcher = "/.launcher\x00watch\x00"
-	own, anonymous := launcherMemory(watcher, "Private_Clean", "Private_Dirty"), launcherMemory(watcher, "Anonymous")
+	own, anonymous := processMemory(watcher, "Private_Clean", "Private_Dirty"), processMemory(watcher, "Anonymous")
 	if len(own) != restingServices {
 		b.Fatalf("%d watchers run", len(own))
 	}

@@ -13,7 +13,7 @@ import (
 
 const (
 	waitingJobs = 5
-	jobCommand  = "/.launcher\x00" // the launcher of a service has replaced itself with the program
+	jobCommand  = "^/.launcher\x00$" // the launcher of a service has replaced itself with the program
 )
 
 // firstOutput returns how long a command takes to print its first line. shell runs a script in the folder of the project.
@@ -62,12 +62,12 @@ func (w twins) measureRun(int) {
 		}
 	}
 
-	own := launcherMemory(jobCommand, "Private_Clean", "Private_Dirty")
+	own := processMemory(jobCommand, "Private_Clean", "Private_Dirty")
 	if len(own) != waitingJobs {
 		w.b.Fatalf("%d jobs wait", len(own))
 	}
 	record("memory of a waiting job", " MB", 0, median(own)).section = atRest
-	record("memory of a waiting job that the kernel can't reclaim", " MB", 0, median(launcherMemory(jobCommand, "Anonymous"))).section = atRest
+	record("memory of a waiting job that the kernel can't reclaim", " MB", 0, median(processMemory(jobCommand, "Anonymous"))).section = atRest
 }
 
 // BenchmarkRun measures one-off commands, here and in a real Docker, and the memory of jobs between their runs.
