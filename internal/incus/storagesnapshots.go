@@ -6,7 +6,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"strings"
+	"path"
 	"time"
 )
 
@@ -21,13 +21,29 @@ type StorageVolumeSnapshot struct {
 
 // GetStoragePoolVolumeSnapshots lists the snapshots of a custom volume. In a cluster, the list is empty if the member selected with
 // UseTarget doesn't have the volume.
+//
+// For a list with details, Incus 7.0 reads all instances again for each snapshot. So this lists only the names, and reads each snapshot.
 func (c *Client) GetStoragePoolVolumeSnapshots(ctx context.Context, pool, volume string) ([]StorageVolumeSnapshot, error) {
-	var snapshots []StorageVolumeSnapshot
-	_, err := c.get(ctx, call{path: volumesPath(pool, volume, "snapshots"), query: url.Values{"recursion": {"1"}}, target: true, shared: true}, &snapshots)
-	for at := range snapshots {
-		snapshots[at].Name = strings.TrimPrefix(snapshots[at].Name, volume+"/")
+	links, err := sharedList[string](ctx, c, call{path: volumesPath(pool, volume, "snapshots"), target: true})
+	if err != nil {
+		return nil, err
 	}
-	return snapshots, err
+
+	var all []StorageVolumeSnapshot
+	for _, link := range links {
+		name := path.Base(link) // Incus doesn't escape these links
+		var snapshot StorageVolumeSnapshot
+		_, err := c.get(ctx, call{path: volumesPath(pool, volume, "snapshots", name), target: true, shared: true}, &snapshot)
+		if errors.Is(err, ErrNotFound) { // it has just been deleted
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		snapshot.Name = name
+		all = append(all, snapshot)
+	}
+	return all, nil
 }
 
 // CreateStoragePoolVolumeSnapshot creates a snapshot of a custom volume, even while instances write to it. It returns

@@ -65,8 +65,12 @@ func cleanNAT(process, logFolder string) error {
 	c.chains.folder = logFolder
 	defer c.chains.remove()
 
-	for began := time.Now(); ; {
-		err := cmp.Or(c.clean(), c.chains.update())
+	for began, cause := time.Now(), portsMayHaveChanged; cause != containerExited; {
+		var err error
+		if cause == portsMayHaveChanged { // reading the ports means reading all rules of the server
+			err = c.clean()
+		}
+		err = cmp.Or(err, c.chains.update())
 		isInterrupted := errors.Is(err, unix.EINTR) // a list changed in the kernel while it was read
 		if err != nil && !isInterrupted {
 			return err
@@ -74,15 +78,14 @@ func cleanNAT(process, logFolder string) error {
 		debug.FreeOSMemory()
 
 		timeout := idleInterval
-		// A rule can survive a restart of the container, so no rule change may follow when the container gets its address. Poll during the first minute.
-		mayLackAddress := len(c.rulesAtCleanup) == 0 && time.Since(began) < time.Minute
-		if isInterrupted || c.isDraining || mayLackAddress {
+		// A rule can survive a restart of the container, so no rule change may follow when the container gets its address from DHCP.
+		awaitsAddress := len(c.view.InstanceAddrs) == 0 && time.Since(began) < time.Minute
+		if isInterrupted || c.isDraining || awaitsAddress {
 			timeout = busyInterval
 		}
-		if hasEnded := c.wait(timeout); hasEnded {
-			return c.deleteStaleFlows()
-		}
+		cause = c.wait(timeout)
 	}
+	return c.deleteStaleFlows()
 }
 
 func newNATCleaner(process string) (*natCleaner, error) {
@@ -103,35 +106,49 @@ func newNATCleaner(process string) (*natCleaner, error) {
 	return &natCleaner{containerPidfd: container, changeSocket: changes}, err
 }
 
-// wait blocks until the container exits, a rule for a port or a bridge changes, or the timeout expires. It reports whether the container has exited.
-func (c *natCleaner) wait(timeout time.Duration) (hasEnded bool) {
+// wakeCause is the reason why a wait has ended. A greater value includes the work for a smaller one.
+type wakeCause int
+
+const (
+	nothingRelevant wakeCause = iota
+	bridgesChanged
+	portsMayHaveChanged
+	containerExited
+)
+
+// wait blocks until the container exits, a rule for a port or a bridge changes, or the timeout expires.
+func (c *natCleaner) wait(timeout time.Duration) wakeCause {
 	for end := time.Now().Add(timeout); ; {
 		events := []unix.PollFd{{Fd: int32(c.containerPidfd), Events: unix.POLLIN}, {Fd: int32(c.changeSocket), Events: unix.POLLIN}}
 		_, _ = unix.Poll(events, int(timeout.Milliseconds())) // an interruption by a signal only causes another iteration
 		if events[0].Revents != 0 {
-			return true
+			return containerExited
 		}
 
 		time.Sleep(settleDelay)
-		// Only the long idle wait continues after an irrelevant change.
-		if c.readChanges() || timeout != idleInterval || time.Now().After(end) {
-			return false
+		switch cause := c.readChanges(); {
+		case timeout != idleInterval || time.Now().After(end): // only the long idle wait continues after an irrelevant change
+			return portsMayHaveChanged
+		case cause != nothingRelevant:
+			return cause
 		}
 	}
 }
 
-// readChanges consumes all pending notifications, and reports whether any of them may concern a port or a bridge.
-func (c *natCleaner) readChanges() (isRelevant bool) {
+// readChanges consumes all pending notifications, and returns what they concern.
+func (c *natCleaner) readChanges() (cause wakeCause) {
 	buffer := make([]byte, 8<<10)
 	for {
 		size, err := unix.Read(c.changeSocket, buffer)
 		switch {
 		case errors.Is(err, unix.ENOBUFS): // notifications were lost
-			isRelevant = true
+			cause = portsMayHaveChanged
 		case err != nil:
-			return isRelevant
-		case bytes.Contains(buffer[:size], []byte(launcher.PortChain)), bytes.Contains(buffer[:size], []byte(launcher.BridgeChain)):
-			isRelevant = true
+			return cause
+		case bytes.Contains(buffer[:size], []byte(launcher.PortChain)):
+			cause = portsMayHaveChanged
+		case bytes.Contains(buffer[:size], []byte(launcher.BridgeChain)):
+			cause = max(cause, bridgesChanged)
 		}
 	}
 }
