@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -254,7 +255,9 @@ func (s *Server) command(ctx context.Context, command Command, streams Streams) 
 	if s.OnRun != nil {
 		return s.OnRun(ctx, command, streams)
 	}
-	command.Stdin, _ = io.ReadAll(streams.Stdin)
+	if isTunnel := slices.Contains(command.Command, "tunnel"); !isTunnel { // the input of a tunnel to a port would end only with its timeout
+		command.Stdin, _ = io.ReadAll(streams.Stdin)
+	}
 	var result incus.ExecResult
 	if s.OnExec != nil {
 		var err error
