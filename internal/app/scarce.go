@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"sort"
+	"strings"
 )
 
 // ExclusiveResource is an exclusive resource: only one instance can use it at a time, so the old and the new instance can't overlap.
@@ -71,6 +72,9 @@ func WithoutAddresses(devices map[string]map[string]string) (map[string]map[stri
 				continue
 			}
 			free[name][key] = value
+		}
+		if strings.Contains(device["ipv4.address"], "/") { // Incus refuses to start a NIC with a gateway but without its static address
+			delete(free[name], "ipv4.gateway")
 		}
 	}
 	return free, any

@@ -125,6 +125,9 @@ func (c Container) Keyless() map[string]any {
 	if options.Stdin {
 		all["stdin_open"], options.Stdin = true, false
 	}
+	if options.HasStaticAddress {
+		all["addressing"], options.HasStaticAddress = true, false
+	}
 	if !reflect.ValueOf(options).IsZero() {
 		all["options"] = options
 	}

@@ -167,7 +167,7 @@ func (r *run) renameNew(ctx context.Context, rep *replica) error {
 	rep.next.Reset()
 	rep.stage = created
 	if rep.inheritsAddress() {
-		if err := r.instances.SetAddress(ctx, rep.next.Name, rep.spot.Address); err != nil {
+		if err := r.instances.SetAddress(ctx, rep.next.Name, rep.spot.Address, r.containers.StaticGateway()); err != nil {
 			return err
 		}
 	}

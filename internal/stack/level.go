@@ -100,7 +100,7 @@ func (d *Draft) planAtStoredLevel(prior *Prior, state PrivateState) (Change, boo
 		return Change{}, false
 	}
 
-	c := d.planProject(project, level, prior, state)
+	c := d.planProject(project, level, state.Services.useDHCP(), prior, state)
 	if c.GetsNewInstances() {
 		return Change{}, false
 	}

@@ -19,17 +19,23 @@ func (d *Draft) Plan(prior *Prior, state PrivateState) Change {
 	if c, keepsLevel := d.planAtStoredLevel(prior, state); keepsLevel {
 		return c
 	}
-	return d.planProject(d.Project, compose.Latest, prior, state)
+
+	usesDHCP := state.Services.useDHCP()
+	c := d.planProject(d.Project, compose.Latest, usesDHCP, prior, state)
+	if usesDHCP && c.mayLeaveDHCP() {
+		return d.planProject(d.Project, compose.Latest, !usesDHCP, prior, state)
+	}
+	return c
 }
 
 // planner builds a Change step by step. Other code treats a Change as read-only.
 type planner struct{ Change }
 
 // planProject plans a Compose project that was loaded at the given compatibility level, which determines the Compose settings that take effect.
-func (d *Draft) planProject(project *compose.Project, level compose.Level, prior *Prior, state PrivateState) Change {
+func (d *Draft) planProject(project *compose.Project, level compose.Level, usesDHCP bool, prior *Prior, state PrivateState) Change {
 	p := planner{Change{priorState: prior, privateState: state}}
 	p.appBuilder = appBuilder{
-		Arguments: d.Arguments, Project: project, compatLevel: level,
+		Arguments: d.Arguments, Project: project, compatLevel: level, usesDHCP: usesDHCP,
 		existingServices: state.Services, cluster: state.Cluster,
 		volumeKeys: knownVolumes(d.Input.Name, state.Services), sharedFolderKeys: knownFolders(d.Input.Name, state.Services),
 	}

@@ -21,6 +21,7 @@ type appBuilder struct {
 	Arguments
 	Project     *compose.Project
 	compatLevel compose.Level // determines which Compose settings take effect; lower for a stack from an earlier release
+	usesDHCP    bool          // the stack is from an earlier release, and hasn't changed over to static addresses
 
 	existingServices Services                 // as found by the last refresh
 	volumeKeys       volumeKeys               // finds the existing Incus volume for a Compose volume

@@ -100,7 +100,7 @@ func TestSettingsThatAnEarlierReleaseIgnoredWaitForAReplacement(t *testing.T) {
 	} {
 		file := strings.Replace(shop, "{MODE: a}", "{MODE: a}, "+c.settings, 1)
 		earlier := draftOf(t, file, func(a *Arguments) { a.Input.Level = c.ignoredAt })
-		known := foundAfter(earlier.planProject(earlier.Project, c.ignoredAt, nil, PrivateState{}))
+		known := foundAfter(earlier.planProject(earlier.Project, c.ignoredAt, true /* uses DHCP */, nil, PrivateState{}))
 		prior := &Prior{Applied: true, Digest: earlier.Project.Digest}
 
 		same := draftAfter(t, known, file).Plan(prior, known)
@@ -109,7 +109,7 @@ func TestSettingsThatAnEarlierReleaseIgnoredWaitForAReplacement(t *testing.T) {
 		}
 
 		next := draftAfter(t, known, strings.Replace(file, "ZONE: a", "ZONE: b", 1)).Plan(prior, known)
-		if got := next.Descriptions()["web"]; got != "replace: "+c.key {
+		if got := next.Descriptions()["web"]; got != "replace: "+c.key+", DHCP to a static address" {
 			t.Errorf("%s: the next update plans %q", c.key, got)
 		}
 

@@ -82,6 +82,7 @@ func (p *planner) assignBridges() {
 // attachToBridge connects the App of a service to its bridge. It adds an explicit eth0 device only if the service has settings for that device.
 func (b appBuilder) attachToBridge(s compose.Service, a *renderer.App) {
 	a.Network = b.Network.ForBridge(b.bridges[a.Name]).Name()
+	a.Container.Options.HasStaticAddress = b.hasStaticAddresses()
 	own := maps.Clone(s.NIC)
 	if s.Segment.Address.IsValid() {
 		own["ipv4.address"] = s.Segment.Address.String()
@@ -100,7 +101,7 @@ func (b appBuilder) networkAccess(s compose.Service) network.Access {
 	return network.Access{
 		Networks: segment.Networks, Internal: segment.Internal, Address: segment.Address, NeedsItsSubnet: needsExactSubnet,
 		HasFixedAddress: b.hasFixedAddresses, HasPooledNames: s.Deploy.Pooled, HasSpareAddress: b.hasSpareAddresses(s), SpansNodes: b.spansCluster,
-		IsUnencrypted: b.spansCluster && segment.Plain,
+		IsUnencrypted: b.spansCluster && segment.Plain, HasStaticAddress: b.hasStaticAddresses(),
 	}
 }
 

@@ -162,6 +162,9 @@ func (s ServiceChange) describeUpdate(edited []string) description {
 	if len(d.edits) == 0 && s.Plan.FollowsEdit() { // no Compose key has changed, so look for the cause in the arguments
 		d.edits = slices.DeleteFunc(slices.Clone(edited), s.ignoresArgument)
 	}
+	if s.leavesDHCP() && s.Plan.Has(plan.Replace) {
+		d.edits = append(d.edits, "DHCP to a static address")
+	}
 	d.reasons = s.Plan.ReasonsBeside(d.edits)
 	return d
 }

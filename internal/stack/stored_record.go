@@ -48,6 +48,7 @@ type summary struct {
 	Bridge network.Bridge `json:"bridge,omitzero"`
 	// These fields duplicate other parts of the record. While the instance's node is offline, only the summary in the private state can be read.
 	HasFixedAddresses bool     `json:"addressed,omitempty"` // each replica has a fixed address
+	HasStaticAddress  bool     `json:"static,omitempty"`    // it gets that address without DHCP
 	HasPooledDNS      bool     `json:"pooled,omitempty"`    // the service's names resolve to all replicas
 	HasSpareIPs       bool     `json:"spare,omitempty"`     // each replica has a second address, for a new instance beside the old one
 	SpansCluster      bool     `json:"spans,omitempty"`     // all nodes can reach the service
@@ -116,6 +117,7 @@ func (b appBuilder) newRecord(s compose.Service, order int, image compose.Image,
 	r.Access = b.networkAccess(s)
 	r.Summary.Bridge = b.bridges[want.App.Name]
 	r.Summary.HasFixedAddresses = r.Access.HasFixedAddress
+	r.Summary.HasStaticAddress = r.Access.HasStaticAddress
 	r.Summary.HasPooledDNS = r.Access.HasPooledNames
 	r.Summary.HasSpareIPs = r.Access.HasSpareAddress
 	r.Summary.SpansCluster = r.Access.SpansNodes

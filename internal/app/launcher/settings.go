@@ -20,6 +20,8 @@ const (
 	Folder = "/dev/.launcher"
 	// WaitingFile is a file that exists while the launcher delays the start of the program. Its content tells what the launcher is waiting for.
 	WaitingFile = Folder + "/waiting"
+	// NoNameServerFile holds the address Settings.NameServer if that hasn't answered since the start of the instance.
+	NoNameServerFile = Folder + "/no-name-server"
 	// Staging is the folder below which the provider writes the files of Options.StagedFiles.
 	Staging = "/.launcher-files"
 )
@@ -74,6 +76,8 @@ type Settings struct {
 	FormerDNS []netip.Addr `json:"former_dns,omitempty"`
 	// AwaitsAddress makes the launcher wait for an IP address. It is set if Incus starts the instance before DHCP has responded.
 	AwaitsAddress bool `json:"awaits_address,omitempty"`
+	// NameServer is the server's address on the bridge if eth0 has a static address. The launcher checks that it answers.
+	NameServer netip.Addr `json:"name_server,omitzero"`
 	// AwaitsDevices makes the launcher wait for the devices that have the tag AwaitedKey.
 	AwaitsDevices bool `json:"awaits_devices,omitempty"`
 	// JoinCheck is the health check command that must pass before other services may join this service's network namespace. It is set if
@@ -130,6 +134,8 @@ type Options struct {
 	// Templates makes the provider expand Docker Swarm's placeholders in the environment variables and in Hostname.
 	Templates bool   `json:"templates,omitempty"`
 	Hostname  string `json:"hostname,omitempty"`
+	// HasStaticAddress is set if a service gets its address on the stack's bridge without DHCP, provided that the server supports that.
+	HasStaticAddress bool `json:"static,omitempty"`
 	// Network is set if the service's network is anything other than a single device on the stack's bridge.
 	Network Network `json:"network,omitzero"`
 	// Docker is set if the service mounts Docker's socket.

@@ -23,6 +23,7 @@ func prepareNetwork(s launcher.Settings) error {
 	if s.AwaitsAddress {
 		awaitAddress()
 	}
+	awaitNameServer(s.NameServer)
 	if !s.Network.NeedsSetup() { // the usual case: eth0 is all that the service needs
 		announceAddress("eth0")
 		return writeNameFiles(s)

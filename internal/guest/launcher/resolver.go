@@ -146,11 +146,11 @@ func (r resolver) resolve(network string, query []byte) (response []byte, err er
 		return nil, err
 	}
 	if r.isLocal(strings.ToLower(question.Name.String())) {
-		return exchange(network, r.bridge, query)
+		return exchange(network, r.bridge, query, queryTimeout)
 	}
 
 	for _, server := range r.servers {
-		if response, err = exchange(network, server, query); err == nil {
+		if response, err = exchange(network, server, query, queryTimeout); err == nil {
 			break
 		}
 	}
@@ -163,28 +163,35 @@ func (r resolver) isLocal(name string) bool {
 		return true
 	}
 
-	inDomain, err := dnsmessage.NewName(name + bridgeDomain + ".")
-	if err != nil {
-		return false
-	}
-	probe := dnsmessage.Message{
-		Header:    dnsmessage.Header{ID: uint16(rand.Uint32()), RecursionDesired: true},
-		Questions: []dnsmessage.Question{{Name: inDomain, Type: dnsmessage.TypeA, Class: dnsmessage.ClassINET}},
-	}
-	message, err := probe.Pack()
-	if err == nil {
-		message, err = exchange("udp", r.bridge, message)
-	}
-	return err == nil && probe.Unpack(message) == nil && len(probe.Answers) > 0
+	isKnown, _ := lookUp(r.bridge, name+bridgeDomain+".", queryTimeout)
+	return isKnown
 }
 
-func exchange(network, server string, query []byte) ([]byte, error) {
-	conn, err := net.DialTimeout(network, server, queryTimeout)
+// lookUp reports whether a name server has an IPv4 address for a name, which ends with a dot.
+func lookUp(server, name string, timeout time.Duration) (isKnown bool, err error) {
+	question := dnsmessage.Question{Type: dnsmessage.TypeA, Class: dnsmessage.ClassINET}
+	question.Name, err = dnsmessage.NewName(name)
+	if err != nil {
+		return false, err
+	}
+	probe := dnsmessage.Message{Header: dnsmessage.Header{ID: uint16(rand.Uint32()), RecursionDesired: true}, Questions: []dnsmessage.Question{question}}
+	message, err := probe.Pack()
+	if err == nil {
+		message, err = exchange("udp", server, message, timeout)
+	}
+	if err == nil {
+		err = probe.Unpack(message)
+	}
+	return err == nil && len(probe.Answers) > 0, err
+}
+
+func exchange(network, server string, query []byte, timeout time.Duration) ([]byte, error) {
+	conn, err := net.DialTimeout(network, server, timeout)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = conn.Close() }()
-	if err := errors.Join(conn.SetDeadline(time.Now().Add(queryTimeout)), writeMessage(network, conn, query)); err != nil {
+	if err := errors.Join(conn.SetDeadline(time.Now().Add(timeout)), writeMessage(network, conn, query)); err != nil {
 		return nil, err
 	}
 	return readMessage(network, conn)

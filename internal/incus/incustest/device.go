@@ -42,6 +42,11 @@ func (s *Server) checkChanged(i *instance, before map[string]map[string]string, 
 	return nil
 }
 
+func withoutPrefixLength(address string) string {
+	address, _, _ = strings.Cut(address, "/")
+	return address
+}
+
 func without(device map[string]string, key string) map[string]string {
 	out := maps.Clone(device)
 	delete(out, key)
@@ -175,7 +180,7 @@ func (s *Server) conflict(i *instance, name string) *failure {
 				return taken("MAC", mac)
 			}
 			for _, key := range []string{"ipv4.address", "ipv6.address"} {
-				if address := card[key]; address != "" && address != "none" && address == device[key] {
+				if address := withoutPrefixLength(card[key]); address != "" && address != "none" && address == withoutPrefixLength(device[key]) {
 					return taken("IP", address)
 				}
 			}

@@ -398,7 +398,7 @@ func (s *Server) checkNIC(device map[string]string) *failure {
 		return fail(http.StatusNotFound, fmt.Sprintf("Failed to load network %q for project \"default\": Network not found", name))
 	}
 	if text := device["ipv4.address"]; text != "" {
-		if address, err := netip.ParseAddr(text); err != nil || !n.subnet.Contains(address) {
+		if address, err := netip.ParseAddr(withoutPrefixLength(text)); err != nil || !n.subnet.Contains(address) {
 			return fail(http.StatusInternalServerError, fmt.Sprintf("Device IP address %q not within network %q subnet", text, name))
 		} else if address == n.subnet.Addr() {
 			return fail(http.StatusInternalServerError, fmt.Sprintf("IP address %q is assigned to parent managed network device %q", text, ""))

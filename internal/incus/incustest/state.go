@@ -173,6 +173,10 @@ func (s *Server) assignAddresses(i *instance) {
 		if n.Type == "ovn" {
 			defer func() { i.Config["volatile."+name+".last_state.ip_addresses"] = i.addresses[name].String() }()
 		}
+		if static, err := netip.ParsePrefix(device["ipv4.address"]); err == nil { // Incus sets it without DHCP
+			i.addresses[name] = static.Addr()
+			continue
+		}
 		if static, err := netip.ParseAddr(device["ipv4.address"]); err == nil {
 			i.addresses[name] = s.leaseStatic(n, i, name, static)
 			continue
@@ -200,7 +204,7 @@ func (s *Server) freeAddress(n *network) netip.Addr {
 		}
 		_, devices := s.expand(i) // addresses of stopped instances are reserved
 		for _, device := range devices {
-			if reserved, err := netip.ParseAddr(device["ipv4.address"]); err == nil {
+			if reserved, err := netip.ParseAddr(withoutPrefixLength(device["ipv4.address"])); err == nil {
 				taken[reserved] = true
 			}
 		}

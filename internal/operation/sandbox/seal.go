@@ -55,7 +55,8 @@ func (t *trial) seal(appName string, config map[string]string, devices map[strin
 			}
 		case kind == "nic" && device["ipv4.address"] != "":
 			sealed[name] = map[string]string{"type": "none"}
-			t.recordMissing("the address " + device["ipv4.address"])
+			address, _, _ := strings.Cut(device["ipv4.address"], "/")
+			t.recordMissing("the address " + address)
 		default: // remove the device
 			sealed[name] = map[string]string{"type": "none"}
 			if kind == "nic" && device["parent"] != "" {

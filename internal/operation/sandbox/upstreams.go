@@ -124,6 +124,9 @@ func (t *trial) copyUpstreams(ctx context.Context, copies []volume.Stored) error
 			post.Config[key] = ""
 		}
 		post.Config[app.KeyHaltedBackup] = "" // further backup settings, which would override app.KeyBackup
+		if inventory.HasStaticAddress(raw.Devices) { // the copy uses DHCP, which announces the sandbox's name server
+			post.Config["oci.dns.nameservers"] = ""
+		}
 		const rawLXC = renderer.RawLXCKey
 		post.Config[rawLXC] = logs.Without(raw.Config[rawLXC]) // remove the lines for the log volume, which the copy lacks
 		if raw.Config[rawLXC] != "" {

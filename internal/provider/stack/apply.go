@@ -168,7 +168,7 @@ func (o *stackWorkload) Record(ctx context.Context, report operation.Report) (sa
 // addHealthCheckAdvice adds a hint to the error of a failed creation that the health check may not suit the service. It does so only if the health
 // check failed and no more specific cause is known.
 func addHealthCheckAdvice(err error) {
-	hasCause := errors.Is(err, health.ErrExited) || errors.Is(err, health.ErrNoAddress)
+	hasCause := errors.Is(err, health.ErrExited) || errors.Is(err, health.ErrNoAddress) || errors.Is(err, health.ErrNoAnswer)
 	var f *rollout.Failure
 	failedHealthGate := errors.As(err, &f) && errors.Is(err, rollout.ErrGate)
 	if failedHealthGate && f.Instruction() == "" && !hasCause {

@@ -73,7 +73,7 @@ func (s *Setup) checkLauncher(spec renderer.Spec) error {
 }
 
 // fixedStartExtension is an API extension that serves only to detect the Incus version. It arrived in the same releases (7.0.2 and 7.3) in which Incus
-// began to pass all arguments unchanged, and to wait for DHCP before it starts the program.
+// began to pass all arguments unchanged, to wait for DHCP before it starts the program, and to publish the ports of a static address.
 const fixedStartExtension = "network_allocations_network"
 
 // isMangledByIncus reports whether Incus 7.0.1 would add backslashes to an argument. Incus quotes arguments for a shell, but LXC understands only quotes
@@ -97,6 +97,7 @@ func (s *Setup) launcherSettings(spec renderer.Spec) launcher.Settings {
 	}
 	settings.Shares = withoutMountOptions(settings.Shares)
 	settings.AwaitsAddress = !s.Site.Server.HasExtension(fixedStartExtension) && s.networks.gateway != ""
+	settings.NameServer = s.StaticGateway().Addr()
 	s.addDefaultVariables(spec, &settings)
 	s.correctReusedVariables(spec, &settings) // the server's copy of the image may have the variables of another image with the same files
 	isBareShell := len(settings.Command) == 1 && slices.Contains(shells, path.Base(settings.Command[0]))

@@ -51,6 +51,7 @@ func expandedDevices(target site.Site, specs ...renderer.Spec) map[string]map[st
 type networks struct {
 	nicsWithoutIPv6 map[string]map[string]string // the network devices that connect to a bridge without IPv6, by name
 	gateway         string                       // address of the server on the first bridge; empty if there is none
+	eth0Gateway     netip.Prefix                 // the server's IPv4 address on the bridge of eth0, with its prefix length
 }
 
 // readNetworks reads the managed bridges that the NICs among devices connect to. For the gateway, a bridge's IPv4 address takes precedence.
@@ -67,6 +68,9 @@ func readNetworks(ctx context.Context, server Incus, devices map[string]map[stri
 		}
 		if network.Type != "bridge" {
 			continue
+		}
+		if name == "eth0" {
+			found.eth0Gateway, _ = netip.ParsePrefix(network.Config["ipv4.address"]) // may be "none"
 		}
 		if network.Config["ipv6.address"] == "none" {
 			found.nicsWithoutIPv6[name] = nic

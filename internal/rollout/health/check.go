@@ -84,7 +84,7 @@ type Monitored struct {
 	answered     bool
 	process      process
 	stoppedSince time.Time
-	silentBridge string // from which it had no address when it last ran
+	silentBridge string // from which it had no answer when it last ran
 	ended        bool   // the main process has ended as app.KeyExitPolicy allows
 	setup        setup
 	misses       int
@@ -208,7 +208,7 @@ func (c *Checker) check(ctx context.Context, s *Monitored, a renderer.App) error
 			return err
 		}
 	}
-	if err := c.checkDHCPLease(ctx, s); err != nil {
+	if err := c.checkAddress(ctx, s); err != nil {
 		return err
 	}
 	unhealthy := errors.New("cloud-init is still running")

@@ -30,6 +30,8 @@ type process struct {
 	firstSeen    time.Time     // when the instance was first seen running
 	startup      time.Duration // from firstSeen to the first check that passed
 	healthyStart time.Time     // when Incus started the process that passed that check, by the server's clock; zero until then
+
+	hasNameServer bool // the name server has answered the launcher; see lacksNameServer
 }
 
 // Startup returns how long the instance took to pass its first health check. It returns 0 if that includes an installation by cloud-init.

@@ -2,6 +2,7 @@
 package settings
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -74,8 +75,12 @@ func (c Candidate) Post() incus.InstancesPost {
 
 	devices := Devices(spec, c.Volumes)
 	c.Containers.Configure(spec, config, devices)
-	if c.Placement.Address.IsValid() {
-		devices = inventory.WithAddress(devices, c.Placement.Address)
+	address, gateway := c.Placement.Address, c.Containers.StaticGateway()
+	if gateway.IsValid() { // an address that the user has configured becomes static too
+		address = cmp.Or(address, inventory.FixedAddress(devices))
+	}
+	if address.IsValid() {
+		devices = inventory.WithAddress(devices, address, gateway)
 	}
 	profiles := spec.Profiles
 	if c.Placement.Fence != "" {

@@ -116,11 +116,11 @@ func (c *Client) SetBoot(ctx context.Context, name, value string) error {
 	})
 }
 
-// SetAddress gives an instance a fixed address, and further devices that need it; see inventory.WithAddress.
-func (c *Client) SetAddress(ctx context.Context, name string, address netip.Addr) error {
+// SetAddress gives an instance a fixed address; see inventory.WithAddress.
+func (c *Client) SetAddress(ctx context.Context, name string, address netip.Addr, gateway netip.Prefix) error {
 	return c.Change(ctx, name, func(raw *incus.Instance) incus.InstancePut {
 		put := raw.Put()
-		put.Devices = inventory.WithAddress(put.Devices, address)
+		put.Devices = inventory.WithAddress(put.Devices, address, gateway)
 		return put
 	})
 }

@@ -1,10 +1,12 @@
 package inventory
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -14,7 +16,7 @@ import (
 
 // SilentBridge returns the name of the bridge whose DHCP server has failed to give a running instance an address. It returns "" if the instance has
 // an address, if none of its bridges offers DHCP, or if the client may not read the bridge. Only instances from container images are checked, because
-// a system image runs its own DHCP client.
+// a system image runs its own DHCP client. It also returns the bridge if the program has removed a static address, which a restart brings back.
 func (r Reader) SilentBridge(ctx context.Context, i *Instance) string {
 	if !i.Running() || i.IPv4 != "" || len(i.NICs) == 0 || !i.IsContainerImage() {
 		return ""
@@ -54,17 +56,32 @@ func (r Reader) detectDHCPFailures(ctx context.Context, a App) {
 	}
 }
 
-// FixedAddress returns the static IPv4 address of the device eth0, or the zero value if DHCP chooses the address.
+// FixedAddress returns the fixed IPv4 address of the device eth0, or the zero value if DHCP chooses the address.
 func FixedAddress(devices map[string]map[string]string) netip.Addr {
-	address, _ := netip.ParseAddr(devices["eth0"]["ipv4.address"])
+	text, _, _ := strings.Cut(devices["eth0"]["ipv4.address"], "/")
+	address, _ := netip.ParseAddr(text)
 	return address
+}
+
+// HasStaticAddress reports whether Incus itself sets the address of eth0 when the container starts. Any other fixed address is a DHCP reservation.
+func HasStaticAddress(devices map[string]map[string]string) bool {
+	return strings.Contains(devices["eth0"]["ipv4.address"], "/")
 }
 
 // WithAddress returns a copy of devices in which eth0 has a fixed address. app.AdaptDevice marks the address as added by the provider, so that it
 // doesn't count as drift from the configuration. app.DeviceAsWritten undoes such additions.
-func WithAddress(devices map[string]map[string]string, address netip.Addr) map[string]map[string]string {
+//
+// The address is static if gateway, the server's address with the prefix length of the bridge, is valid. Otherwise it is a DHCP reservation.
+func WithAddress(devices map[string]map[string]string, address netip.Addr, gateway netip.Prefix) map[string]map[string]string {
+	nic := app.DeviceAsWritten(devices["eth0"])
+	changes := map[string]string{"ipv4.address": address.String()}
+	if gateway.IsValid() {
+		changes["ipv4.address"] = netip.PrefixFrom(address, gateway.Bits()).String()
+		changes["ipv4.gateway"] = cmp.Or(nic["ipv4.gateway"], gateway.Addr().String()) // "none" if the default route is on the LAN
+	}
+
 	devices = maps.Clone(devices)
-	devices["eth0"] = app.AdaptDevice(app.DeviceAsWritten(devices["eth0"]), map[string]string{"ipv4.address": address.String()})
+	devices["eth0"] = app.AdaptDevice(nic, changes)
 	return devices
 }
 

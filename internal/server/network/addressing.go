@@ -104,21 +104,6 @@ func (a Addressing) assignedAddresses() []netip.Addr {
 	return all
 }
 
-// reservedAddresses returns the addresses that are set aside for future replicas. They are excluded from DHCP in advance, because otherwise each new
-// replica would change the DHCP ranges and restart dnsmasq.
-func (a Addressing) reservedAddresses(gateway netip.Prefix) (all []netip.Addr) {
-	if len(a.ReservedNames) == 0 || !gateway.Addr().Is4() {
-		return nil
-	}
-
-	const maxBits = 9                                     // reserve at most 512 addresses
-	count := 1 << min(max(31-gateway.Bits(), 0), maxBits) // the lower half of the subnet
-	for address := gateway.Masked().Addr(); len(all) < count; address = address.Next() {
-		all = append(all, address)
-	}
-	return all
-}
-
 // Addressed describes an existing bridge that has fixed addresses.
 type Addressed struct {
 	Name     string

@@ -44,11 +44,8 @@ func (v stackView) allocate(ctx context.Context, current bridgeState, members La
 		a.usedAddresses = append(a.usedAddresses, m.Address)
 	}
 
-	// In a subnet that the user chose, start in the upper half, because users pick low addresses when they add an ipv4_address later. The exception is
-	// a bridge with names reserved for future replicas: its lower half is already excluded from DHCP for them. Bridge.Gateway is set only if the user
-	// chose the subnet.
-	prefersUpperHalf := members[0].Bridge.Gateway.IsValid() && !slices.ContainsFunc(members, func(m Member) bool { return len(m.ReservedNames) > 0 })
-	if prefersUpperHalf {
+	// In a subnet that the user chose, start in the upper half, because users pick low addresses when they add an ipv4_address later.
+	if isChosenByUser := members[0].Bridge.Gateway.IsValid(); isChosenByUser {
 		a.searchAfter = middleOf(gatewayOf(current.Network))
 	}
 

@@ -26,6 +26,7 @@ type memberSummary struct {
 	ConfiguredIPs []netip.Addr        `json:"fixed,omitempty"` // the ipv4_address of each service that has one
 	Internal      bool                `json:"internal,omitempty"`
 	Sealed        bool                `json:"-"`
+	IsStatic      bool                `json:"-"` // a member has a static address
 	// UsesHubs is false for a legacy bridge. Releases up to commit 22a7f2de don't know this field, and drop it when they write the bridge.
 	UsesHubs bool `json:"hubs,omitempty"`
 	Addressing
@@ -44,6 +45,7 @@ func (l Layout) summarize(b Bridge) memberSummary {
 		all.Apps = sortedUnion(all.Apps, []string{m.App})
 		all.Internal = m.Internal
 		all.Sealed = m.Sealed
+		all.IsStatic = all.IsStatic || m.HasStaticAddress
 		maps.Copy(all.Names, m.Names)
 		for network, names := range m.Networks {
 			instanceNames := slices.Collect(maps.Values(m.Names))
@@ -142,15 +144,23 @@ func (s bridgeState) desiredConfig(related neighbours) map[string]string {
 		config["security.acls.default.egress.action"] = "reject"
 	}
 
-	// A sealed bridge must have no route out. The DHCP client of Incus 7.0 requires a router, so DHCP announces an address that nothing uses.
-	if gateway := gatewayOf(s.Network); s.Sealed && gateway.IsValid() {
-		s.ConfiguredIPs = []netip.Addr{gateway.Addr().Next()}
-		config["ipv4.dhcp.gateway"], config["ipv4.nat"] = s.ConfiguredIPs[0].String(), "false"
-	}
-
-	// Keep DHCP from handing out the fixed addresses.
-	if fixed := slices.Concat(s.assignedAddresses(), s.ConfiguredIPs, s.reservedAddresses(gatewayOf(s.Network))); len(fixed) > 0 {
-		config["ipv4.dhcp.ranges"] = rangesWithout(gatewayOf(s.Network), fixed)
+	switch gateway := gatewayOf(s.Network); {
+	case !gateway.Addr().Is4():
+	case s.Sealed: // it must have no route out. The DHCP client of Incus 7.0 requires a router, so DHCP announces an address that nothing uses.
+		router := gateway.Addr().Next()
+		config["ipv4.dhcp.gateway"], config["ipv4.nat"] = router.String(), "false"
+		config["ipv4.dhcp.ranges"] = rangesIn(gateway, gateway.Addr(), router)
+	case s.IsStatic:
+		// By default, Incus writes a DHCP host file for the name of each instance, and rewrites the files of all bridges when it renames one.
+		config["dns.mode"] = "dynamic"
+		config["ipv4.dhcp.ranges"] = guestRanges(gateway, s.assignedAddresses())
 	}
 	return config
+}
+
+// guestRanges returns the addresses that DHCP may give to instances that are no services, such as the containers of `homelabops run`. They are at the end
+// of the subnet, where allocate.go searches last, so that scaling a service doesn't restart dnsmasq.
+func guestRanges(gateway netip.Prefix, fixed []netip.Addr) string {
+	const bits = 26 // 64 addresses
+	return rangesIn(netip.PrefixFrom(broadcastOf(gateway), max(gateway.Bits(), bits)), append(fixed, gateway.Addr())...)
 }

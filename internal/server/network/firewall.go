@@ -50,18 +50,17 @@ func subnetOf(network incus.Network) string {
 // so it also gets egress rules. These cover the peers' instances, but not the server's address on their bridges. The new ingress rules
 // have no action yet; ingressRules sets it.
 func (s bridgeState) allowPeers(peers []bridgeState) func(*incus.NetworkACL) {
-	var noFixedAddresses []netip.Addr // makes rangesWithout leave out only the gateway
 	return func(acl *incus.NetworkACL) {
 		acl.Ingress, acl.Egress = slices.DeleteFunc(acl.Ingress, isPeerOrTunnelRule), slices.DeleteFunc(acl.Egress, isPeerOrTunnelRule)
 		s.allowTunnel(acl)
 		if s.Sealed { // let the bridge's own instances reach each other: with br_netfilter, the firewall also sees the traffic within a bridge
-			ownInstances := rangesWithout(gatewayOf(s.Network), noFixedAddresses)
+			ownInstances := instanceRanges(gatewayOf(s.Network))
 			acl.Egress = append(acl.Egress, allow(incus.NetworkACLRule{Description: peerRule, Destination: ownInstances}))
 		}
 		for _, peer := range peers {
 			acl.Ingress = append(acl.Ingress, incus.NetworkACLRule{Description: peerRule, Source: subnetOf(peer.Network)})
 			if s.Internal {
-				peerInstances := rangesWithout(gatewayOf(peer.Network), noFixedAddresses)
+				peerInstances := instanceRanges(gatewayOf(peer.Network))
 				acl.Egress = append(acl.Egress, allow(incus.NetworkACLRule{Description: peerRule, Destination: peerInstances}))
 			}
 		}

@@ -90,7 +90,7 @@ func (h hub) acl(all []bridgeState) incus.NetworkACL {
 	var subnets, instances []string
 	for _, peer := range h.asBridge().peers(all) {
 		subnets = append(subnets, subnetOf(peer.Network))
-		instances = append(instances, rangesWithout(gatewayOf(peer.Network), nil)) // the whole subnet except the gateway
+		instances = append(instances, instanceRanges(gatewayOf(peer.Network)))
 	}
 
 	acl := incus.NetworkACL{Name: h.name(), Config: h.tags()}

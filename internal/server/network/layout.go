@@ -37,11 +37,12 @@ type Access struct {
 
 	// HasFixedAddress gives each replica a fixed address, so that DNS and firewall rules don't depend on its instance or node. The remaining fields require
 	// HasFixedAddress.
-	HasFixedAddress bool `json:"addressed,omitempty"`
-	HasPooledNames  bool `json:"pooled,omitempty"` // the service's names resolve to all replicas that are serving
-	HasSpareAddress bool `json:"spare,omitempty"`  // each replica has a second address, for a new instance that runs alongside the old one
-	SpansNodes      bool `json:"spans,omitempty"`  // the service is reachable from all nodes, through a tunnel
-	IsUnencrypted   bool `json:"plain,omitempty"`  // the tunnel is not encrypted
+	HasFixedAddress  bool `json:"addressed,omitempty"`
+	HasStaticAddress bool `json:"static,omitempty"` // its instances don't ask DHCP for that address
+	HasPooledNames   bool `json:"pooled,omitempty"` // the service's names resolve to all replicas that are serving
+	HasSpareAddress  bool `json:"spare,omitempty"`  // each replica has a second address, for a new instance that runs alongside the old one
+	SpansNodes       bool `json:"spans,omitempty"`  // the service is reachable from all nodes, through a tunnel
+	IsUnencrypted    bool `json:"plain,omitempty"`  // the tunnel is not encrypted
 }
 
 // Member is a service on its bridge.

@@ -232,26 +232,33 @@ func (s stackBridges) createWithRetry(ctx context.Context, create func(used used
 	}
 }
 
-// rangesWithout returns the host addresses of a subnet as comma-separated ranges, leaving out the gateway and the fixed addresses. As DHCP ranges,
-// they keep a service from getting the fixed address of another service that starts later.
-func rangesWithout(gateway netip.Prefix, fixed []netip.Addr) string {
+// instanceRanges returns the host addresses of a subnet except the gateway, as comma-separated ranges.
+func instanceRanges(gateway netip.Prefix) string {
 	if !gateway.Addr().Is4() {
 		return ""
 	}
+	return rangesIn(gateway, gateway.Addr())
+}
 
-	broadcast := gateway.Addr().As4()
-	binary.BigEndian.PutUint32(broadcast[:], binary.BigEndian.Uint32(broadcast[:])|^uint32(0)>>gateway.Bits())
-
+// rangesIn returns the addresses of an IPv4 block, except its first, its last and those in taken, as comma-separated ranges.
+func rangesIn(block netip.Prefix, taken ...netip.Addr) string {
 	var ranges []string
-	first := gateway.Masked().Addr().Next()
-	for _, taken := range slices.SortedFunc(slices.Values(append([]netip.Addr{gateway.Addr(), netip.AddrFrom4(broadcast)}, fixed...)), netip.Addr.Compare) {
-		if !gateway.Contains(taken) {
+	first := block.Masked().Addr().Next()
+	for _, end := range slices.SortedFunc(slices.Values(append(taken, broadcastOf(block))), netip.Addr.Compare) {
+		if !block.Contains(end) {
 			continue
 		}
-		if first.Less(taken) {
-			ranges = append(ranges, first.String()+"-"+taken.Prev().String())
+		if first.Less(end) {
+			ranges = append(ranges, first.String()+"-"+end.Prev().String())
 		}
-		first = taken.Next()
+		first = end.Next()
 	}
 	return strings.Join(ranges, ",")
+}
+
+// broadcastOf returns the last address of an IPv4 subnet.
+func broadcastOf(subnet netip.Prefix) netip.Addr {
+	last := subnet.Addr().As4()
+	binary.BigEndian.PutUint32(last[:], binary.BigEndian.Uint32(last[:])|^uint32(0)>>subnet.Bits())
+	return netip.AddrFrom4(last)
 }

@@ -21,3 +21,21 @@ func TestSubnetAvoidsTheHiddenAddressesOfTheServer(t *testing.T) {
 		}
 	}
 }
+
+func TestDHCPGivesGuestsNoFixedAddress(t *testing.T) {
+	for _, c := range []struct{ gateway, fixed, want string }{
+		{"172.16.7.1/24", "172.16.7.2 172.16.7.129", "172.16.7.193-172.16.7.254"},
+		{"172.16.7.1/24", "172.16.7.200 172.16.7.254", "172.16.7.193-172.16.7.199,172.16.7.201-172.16.7.253"},
+		{"172.16.7.254/24", "", "172.16.7.193-172.16.7.253"},
+		{"10.8.0.1/16", "10.8.0.200", "10.8.255.193-10.8.255.254"},
+		{"10.8.0.1/29", "10.8.0.5", "10.8.0.2-10.8.0.4,10.8.0.6-10.8.0.6"},
+	} {
+		var fixed []netip.Addr
+		for text := range strings.FieldsSeq(c.fixed) {
+			fixed = append(fixed, netip.MustParseAddr(text))
+		}
+		if got := guestRanges(netip.MustParsePrefix(c.gateway), fixed); got != c.want {
+			t.Errorf("%s with %s: got %s, want %s", c.gateway, c.fixed, got, c.want)
+		}
+	}
+}

@@ -93,7 +93,7 @@ func (s Stack) ensureAddressAndFence(ctx context.Context, e *rollout.Engine, pro
 		return e.Instances().Change(ctx, i.Name, func(raw *incus.Instance) incus.InstancePut {
 			put := raw.Put()
 			if needsAddress {
-				put.Devices = inventory.WithAddress(put.Devices, address)
+				put.Devices = inventory.WithAddress(put.Devices, address, netip.Prefix{}) // it runs with DHCP
 			}
 			if needsFence && !slices.Contains(put.Profiles, fence) {
 				put.Profiles = append(slices.Clone(put.Profiles), fence)

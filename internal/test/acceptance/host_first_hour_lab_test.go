@@ -76,7 +76,7 @@ func (r *learner) opensFirewall(host lab.Host, program string) {
 	r.t.Helper()
 	out := r.types(1, tfApply)
 	commands := regexp.MustCompile(`(?m)^  `+program+` .*$`).FindAllString(out, -1)
-	if !words("no address from the bridge").MatchString(out) || len(commands) == 0 {
+	if !words("no answer from the bridge").MatchString(out) || len(commands) == 0 {
 		r.t.Fatal("the error lacks the bridge or the commands")
 	}
 	r.t.Log(host.Shell(r.t, "set -e\n"+strings.Join(commands, "\n")))

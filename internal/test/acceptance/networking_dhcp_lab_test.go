@@ -27,7 +27,7 @@ func TestOfficialStackWithoutAddressesNamesTheFirewall(t *testing.T) {
 	out := run.fails(config)
 	t.Log(out[strings.Index(out, "Error: "):])
 	open := strings.Join(regexp.MustCompile(`(?m)^  nft .*$`).FindAllString(out, -1), "\n")
-	if !words("no address from the bridge "+bridge).MatchString(out) || open == "" {
+	if !words("no answer from the bridge "+bridge).MatchString(out) || open == "" {
 		t.Fatal("the error lacks the bridge or the commands")
 	}
 	mustShell(t, open)
@@ -36,7 +36,10 @@ func TestOfficialStackWithoutAddressesNamesTheFirewall(t *testing.T) {
 
 	mustShell(t, closed)
 	s.incus("restart", "--force", "shop-db")
-	outputHas(t, run.planned(), `"no-address" ->`)
+	s.eventually("shop-db", "/.launcher logs; "+fetch("127.0.0.1:8080/name"), func(out string) bool { // it starts all the same
+		return strings.Contains(out, "The server's firewall probably drops") && strings.Contains(out, "shop-db")
+	})
+	s.incus("stop", "--force", "shop-db")
 	outputHas(t, run.fails(config), "ufw allow in on hl-+")
 	mustShell(t, open)
 	run.apply("")

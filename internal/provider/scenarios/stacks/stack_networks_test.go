@@ -79,7 +79,7 @@ func TestSubnetOfAStack(t *testing.T) {
 		Says(t, s.Validate(With(s.Config, "subnet", bad)), "Invalid subnet", bad)
 	}
 	s.MustApply(s.Config)
-	if got := s.BridgeOf("shop-web").Config["ipv4.dhcp.ranges"]; got != "172.30.5.2-172.30.5.8,172.30.5.10-172.30.5.254" {
+	if got := s.BridgeOf("shop-web").Config["ipv4.dhcp.ranges"]; got != "172.30.5.193-172.30.5.254" {
 		t.Errorf("the ranges are %q", got)
 	}
 	blog := s.Beside("blog", "services: {web: {SERVICE"+fixed+ipam)
