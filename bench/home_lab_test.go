@@ -291,16 +291,16 @@ func (h *home) measureAllStacks(small *home) {
 	apps := h.size - 1
 	each := func(what string, stacks int, took time.Duration) { h.noteEach(what, stacks, took, small) }
 
-	began := time.Now()
-	h.must(h.lab.Reboot(h.b.Context()))
-	h.awaitAll()
-	each("shut down and boot", h.size, time.Since(began))
-
 	h.has(apps, 1, "null")
 	h.run(h.Apply)
 	h.fillVolumes()
 	each("back up all", apps, h.inAgent("backup now"))
 	h.measureCommands(small)
+
+	began := time.Now()
+	h.must(h.lab.Reboot(h.b.Context()))
+	h.awaitAll()
+	each("shut down and boot", h.size, time.Since(began))
 	each("destroy all", h.size, h.run(h.Destroy).Took)
 
 	h.deleteVolumes()

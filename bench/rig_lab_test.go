@@ -143,7 +143,7 @@ func (r *rig) usage(do func()) (megabytes float64, cpu time.Duration) {
 	done, times := make(chan struct{}), map[string]time.Duration{}
 	go func() {
 		defer close(done)
-		for ; ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
+		for ctx.Err() == nil {
 			processes, _ := filepath.Glob("/proc/[0-9]*")
 			for _, process := range processes {
 				if program, _ := os.Readlink(process + "/exe"); filepath.Dir(program) == r.built {
@@ -152,6 +152,7 @@ func (r *rig) usage(do func()) (megabytes float64, cpu time.Duration) {
 					megabytes = max(megabytes, float64(field(process+"/status", "VmHWM:", 0))*1024/1e6)
 				}
 			}
+			time.Sleep(max(50, time.Duration(len(processes)/2)) * time.Millisecond) // in a large home, the search itself would slow down the apply
 		}
 	}()
 	do()

@@ -76,7 +76,8 @@ func (c *Checker) lacksNameServer(ctx context.Context, s *Monitored) bool {
 	}
 	server, _, _ := c.ReadFile(ctx, s.Name, launcher.NoNameServerFile) // a file that can't be read gives no reason to fail
 	isSilent := server != ""
-	s.process.hasNameServer = !isSilent && !s.process.healthyStart.IsZero()
+	hasAsked := !s.process.healthyStart.IsZero() || c.ageOf(s) > 10*time.Second // on a busy server, the launcher may be late
+	s.process.hasNameServer = hasAsked && !isSilent
 	return isSilent
 }
 
