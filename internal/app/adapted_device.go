@@ -56,3 +56,6 @@ func withChanges(device, changes map[string]string) map[string]string {
 	maps.DeleteFunc(device, func(_, value string) bool { return value == "" })
 	return device
 }
+
+// NetworkOf returns the managed network of a NIC, or "" if it has none. The provider may have rewritten the NIC to name its bridge as the parent.
+func NetworkOf(nic map[string]string) string { return DeviceAsWritten(nic)["network"] }

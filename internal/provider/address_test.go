@@ -1,6 +1,7 @@
 package provider_test
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -56,6 +57,9 @@ func TestSilentNameServerFailsTheApplyWithTheCommandsForTheFirewall(t *testing.T
 		s.Incus.OnStart = func(i incus.Instance) error {
 			return instances.PushFile(t.Context(), i.Name, renderer.File{Path: launcher.NoNameServerFile, Content: "172.16.0.1"})
 		}
+		s.Incus.OnExec = func(context.Context, incustest.Command) (incus.ExecResult, error) { // the program hasn't started
+			return incus.ExecResult{ExitCode: 1}, nil
+		}
 		began := s.Clock.Now()
 		Says(t, s.Apply(s.Config), "Health check timed out", "its name server is silent", "no answer from the bridge hl-", "\n  ufw allow in on hl-+\n")
 		if took := s.Clock.Now().Sub(began); took > time.Minute {
@@ -97,8 +101,8 @@ services: {web: {image: "registry.example.net/web:` + release + `", restart: alw
 			i, _ := s.Incus.Instance("shop-web")
 			nic := i.Devices["eth0"]
 			got := fmt.Sprintf("%s via %s, DNS %s in %s", nic["ipv4.address"], nic["ipv4.gateway"], i.Config["oci.dns.nameservers"], i.Config["oci.dns.domain"])
-			if got != c.want {
-				t.Errorf("%s, %s: got %s, want %s", name, release, got, c.want)
+			if got != c.want || (nic["parent"] != "") != strings.Contains(c.want, "/24") {
+				t.Errorf("%s, %s: got %s with %v, want %s", name, release, got, nic, c.want)
 			}
 		}
 	}

@@ -1,5 +1,7 @@
 package launcher
 
+import "time"
+
 // Network holds the settings with which the launcher emulates Compose's network_mode. With `network_mode: service:NAME`, a service "joins" the
 // network namespace of another service, which "lends" it. The JSON names in this file are part of app.Format.
 type Network struct {
@@ -24,6 +26,9 @@ func (n Network) NeedsSetup() bool {
 
 // WaitsForNetwork is the content of the file WaitingFile while the launcher waits for the network.
 const WaitsForNetwork = "network\n"
+
+// NameServerTimeout is how long a silent Settings.NameServer delays the program. It covers a restart of the name server.
+const NameServerTimeout = 5 * time.Second
 
 // LANDevice is the name of both the Incus device and the network interface on the local network.
 const LANDevice = "eth1"

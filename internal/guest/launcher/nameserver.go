@@ -15,11 +15,8 @@ import (
 // A container with a static address starts even if the server's firewall drops all that it sends. This file detects that before the program starts, and
 // so before a VPN client can set up a firewall of its own.
 
-// nameServerTimeout is how long a silent name server delays the program. It covers a restart of the name server.
-const nameServerTimeout = 5 * time.Second
-
 // awaitNameServer waits until the bridge's name server answers, and keeps launcher.NoNameServerFile for as long as it hasn't. Only a candidate, which
-// is still in its health gate, waits for longer than nameServerTimeout.
+// is still in its health gate, waits for longer than launcher.NameServerTimeout.
 func awaitNameServer(server netip.Addr) {
 	if !addressOf("eth0").Contains(server) { // the server is unset, or this is a copy of the instance on another bridge
 		return
@@ -27,7 +24,7 @@ func awaitNameServer(server netip.Addr) {
 
 	for began := time.Now(); !answers(server); sleepUnlessStopped(shortDelay) {
 		_ = os.WriteFile(launcher.NoNameServerFile, []byte(server.String()), 0o644) // the file only explains a failed health gate
-		if time.Since(began) > nameServerTimeout && !isCandidate() {
+		if time.Since(began) > launcher.NameServerTimeout && !isCandidate() {
 			fmt.Fprintf(os.Stderr, "launcher: the name server %s doesn't answer. The server's firewall probably drops the packets of this bridge.\n", server)
 			return
 		}

@@ -172,6 +172,10 @@ func (c *natCleaner) clean() error {
 
 // deleteStaleFlows deletes the connection tracking entries that contradict the current rules.
 func (c *natCleaner) deleteStaleFlows() error {
+	if !c.view.HasHadPorts() { // reading the flows of a busy server would delay the container's stop
+		return nil
+	}
+
 	c.view.ServerAddrs = globalAddresses()
 	var stale []trackedFlow
 	isDraining := false

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
@@ -40,6 +41,14 @@ func (s *Server) checkChanged(i *instance, before map[string]map[string]string, 
 		}
 	}
 	return nil
+}
+
+// networkOf returns the network that a NIC names, or its parent if that is a bridge of a stack.
+func networkOf(nic map[string]string) string {
+	if nic["nictype"] == "bridged" && strings.HasPrefix(nic["parent"], app.BridgePrefix) {
+		return nic["parent"]
+	}
+	return nic["network"]
 }
 
 func withoutPrefixLength(address string) string {

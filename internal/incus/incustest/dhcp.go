@@ -39,7 +39,7 @@ func (n *network) release(member, mac string) {
 func (s *Server) releaseLeases(i *instance) {
 	_, devices := s.expand(i)
 	for name, device := range devices {
-		if n := s.network(device["network"]); n != nil {
+		if n := s.network(networkOf(device)); n != nil {
 			n.release(i.Location, hardwareAddress(i, name, device))
 		}
 	}

@@ -389,7 +389,7 @@ func (s *Server) checkDevices(i *instance) (map[string]map[string]string, error)
 
 // checkNIC validates a network device. The caller holds the lock.
 func (s *Server) checkNIC(device map[string]string) *failure {
-	name := device["network"]
+	name := networkOf(device)
 	if name == "" {
 		return nil
 	}

@@ -79,9 +79,9 @@ func (s *Server) Resolve(from, name string) (found []string) {
 		return nil
 	}
 
-	bridge, addresses := s.lookUp(client.Devices["eth0"]["network"], client.Location, name)
+	bridge, addresses := s.lookUp(networkOf(client.Devices["eth0"]), client.Location, name)
 	for _, i := range s.sorted() {
-		if i.Devices["eth0"]["network"] != bridge || !i.Running() || !slices.Contains(addresses, i.addresses["eth0"]) {
+		if networkOf(i.Devices["eth0"]) != bridge || !i.Running() || !slices.Contains(addresses, i.addresses["eth0"]) {
 			continue
 		}
 		if own := s.linkOn(bridge, client.Location); i.Location == client.Location || (own != nil && s.hasTunnelTo(own, i.Location)) {

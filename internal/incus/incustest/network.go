@@ -75,7 +75,7 @@ func (s *Server) getNetwork(r *http.Request) (reply, error) {
 // usersOfNetwork returns the URLs of the instances and the profiles that have a device on a network. The caller holds the lock.
 func (s *Server) usersOfNetwork(n *network) (urls []string) {
 	isOn := func(devices map[string]map[string]string) bool {
-		return slices.ContainsFunc(slices.Collect(maps.Values(devices)), func(device map[string]string) bool { return device["network"] == n.Name })
+		return slices.ContainsFunc(slices.Collect(maps.Values(devices)), func(device map[string]string) bool { return networkOf(device) == n.Name })
 	}
 	for _, i := range s.instances {
 		if isOn(i.Devices) {

@@ -47,7 +47,7 @@ func (s *Server) stateOf(i *instance) *incus.InstanceState {
 		card := incus.InstanceStateNetwork{Hwaddr: orDefault(device["hwaddr"], i.Config["volatile."+name+".hwaddr"]), State: "up", Type: "broadcast", Addresses: []incus.InstanceStateAddress{}}
 		if address, ok := i.addresses[name]; ok {
 			bits := "24"
-			if n := s.network(device["network"]); n != nil {
+			if n := s.network(networkOf(device)); n != nil {
 				bits = strconv.Itoa(n.subnet.Bits())
 			}
 			card.Addresses = append(card.Addresses, incus.InstanceStateAddress{Family: "inet", Address: address.String(), Netmask: bits, Scope: "global"})
@@ -166,7 +166,7 @@ func (s *Server) assignAddresses(i *instance) {
 	_, devices := s.expand(i)
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
 		device := devices[name]
-		n := s.network(device["network"])
+		n := s.network(networkOf(device))
 		if device["type"] != "nic" || n == nil || !n.subnet.IsValid() {
 			continue
 		}

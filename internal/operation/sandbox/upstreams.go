@@ -123,7 +123,7 @@ func (t *trial) copyUpstreams(ctx context.Context, copies []volume.Stored) error
 		for _, key := range []string{app.KeyBackup, app.KeyPorts, app.KeyUses, app.KeyBinding, app.KeyFloating} {
 			post.Config[key] = ""
 		}
-		post.Config[app.KeyHaltedBackup] = "" // further backup settings, which would override app.KeyBackup
+		post.Config[app.KeyHaltedBackup] = ""        // further backup settings, which would override app.KeyBackup
 		if inventory.HasStaticAddress(raw.Devices) { // the copy uses DHCP, which announces the sandbox's name server
 			post.Config["oci.dns.nameservers"] = ""
 		}

@@ -160,7 +160,7 @@ func (s *Setup) Configure(spec renderer.Spec, config map[string]string, devices 
 	s.addAdoptedFolders(devices)
 	addDockerSocket(spec.Container.Options.Docker, devices)
 	s.networks.turnOffIPv6(config, devices)
-	s.setNameServer(spec, config)
+	s.prepareStaticNIC(spec, config, devices)
 	s.bridgeLANDevice(devices)
 	delegateDeviceWait(config, devices) // the launcher, rather than Incus, waits for required host devices
 }

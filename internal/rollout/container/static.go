@@ -3,6 +3,7 @@ package container
 import (
 	"net/netip"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
@@ -17,16 +18,22 @@ func (s *Setup) StaticGateway() netip.Prefix {
 	return s.networks.eth0Gateway
 }
 
-// setNameServer gives a container with a static address the name server and the domain that DHCP would have announced, unless the user has chosen others.
-func (s *Setup) setNameServer(spec renderer.Spec, config map[string]string) {
+// prepareStaticNIC adapts a container with a static address in two ways. It gets the name server and the domain that DHCP would have announced, unless the
+// user has chosen others. And its NIC names the bridge as its parent, because each rename of any instance looks up the network of every other NIC in the
+// database. A restricted project doesn't allow that form.
+func (s *Setup) prepareStaticNIC(spec renderer.Spec, config map[string]string, devices map[string]map[string]string) {
 	gateway := s.StaticGateway()
 	if !gateway.IsValid() {
 		return
 	}
+
 	if configValue(s.Site, spec, "oci.dns.nameservers") == "" {
 		config["oci.dns.nameservers"] = gateway.Addr().String()
 	}
 	if configValue(s.Site, spec, "oci.dns.search")+configValue(s.Site, spec, "oci.dns.domain") == "" { // in resolv.conf, a domain overrides a search list
 		config["oci.dns.domain"] = "incus"
+	}
+	if nic := devices["eth0"]; !s.Site.Rules.Restricted() {
+		devices["eth0"] = app.AdaptDevice(nic, map[string]string{"network": "", "nictype": "bridged", "parent": nic["network"]})
 	}
 }

@@ -36,7 +36,7 @@ func (c *Checker) checkAddress(ctx context.Context, s *Monitored) error {
 	if assigned := s.Seen.MissedAddress(); assigned.IsValid() {
 		return AsTerminal(fmt.Errorf("it has the address %s instead of %s, which its names and ports use. The bridge %s has probably leased that "+
 			"to an instance that is gone. On its node, delete that line from /var/lib/incus/networks/%[3]s/dnsmasq.leases, and restart Incus",
-			s.Seen.IPv4, assigned, s.Seen.Devices["eth0"]["network"]))
+			s.Seen.IPv4, assigned, app.NetworkOf(s.Seen.Devices["eth0"])))
 	}
 
 	// SilentBridge returns the name of the bridge whose DHCP server hasn't given the instance an address, or "" if there is none.
@@ -59,7 +59,7 @@ func (c *Checker) checkStaticAddress(ctx context.Context, s *Monitored) error {
 		err = fmt.Errorf("it has %w under which it can be found, because its program has removed %s from eth0. Turn off the program's DHCP client "+
 			"or its own setup of eth0", ErrNoAddress, inventory.FixedAddress(s.Seen.Devices))
 	case c.lacksNameServer(ctx, s):
-		s.silentBridge = s.Seen.Devices["eth0"]["network"]
+		s.silentBridge = app.NetworkOf(s.Seen.Devices["eth0"])
 		err = errors.New("its name server is silent")
 	}
 	if err != nil && c.ageOf(s) >= retry.LeaseTimeout {
@@ -68,12 +68,14 @@ func (c *Checker) checkStaticAddress(ctx context.Context, s *Monitored) error {
 	return err
 }
 
-// lacksNameServer reports whether the launcher has got no answer from the bridge's name server. That delays the program, so an instance that passes its
-// gate at once needs no request for this.
+// lacksNameServer reports whether the launcher has got no answer from the bridge's name server. That delays the program, so an instance that passes a
+// health check sooner needs no request for this.
 func (c *Checker) lacksNameServer(ctx context.Context, s *Monitored) bool {
-	if s.process.hasNameServer || c.ageOf(s) < 2*time.Second {
+	startedAtOnce := c.HasPassedCheck(s) && s.process.startup < launcher.NameServerTimeout/2
+	if s.process.hasNameServer || startedAtOnce || c.ageOf(s) < 2*time.Second {
 		return false
 	}
+
 	server, _, _ := c.ReadFile(ctx, s.Name, launcher.NoNameServerFile) // a file that can't be read gives no reason to fail
 	isSilent := server != ""
 	hasAsked := !s.process.healthyStart.IsZero() || c.ageOf(s) > 10*time.Second // on a busy server, the launcher may be late

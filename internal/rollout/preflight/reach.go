@@ -171,7 +171,7 @@ func (c PlannedChange) plannedNetworks(ctx context.Context, a renderer.App) []st
 func networksOf(devices map[string]map[string]string) (networks []string) {
 	for _, device := range devices {
 		if device["type"] == "nic" {
-			networks = append(networks, device["network"])
+			networks = append(networks, app.NetworkOf(device))
 		}
 	}
 	return networks

@@ -123,7 +123,7 @@ func CheckFloating(ctx context.Context, networks Networks, project inventory.Pro
 // isOn reports whether an instance has a device on a managed network, or for an empty name, on any other network.
 func isOn(raw incus.Instance, network string) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(raw.ExpandedDevices)), func(device map[string]string) bool {
-		return device["type"] == "nic" && device["network"] == network
+		return device["type"] == "nic" && app.NetworkOf(device) == network
 	})
 }
 

@@ -27,7 +27,7 @@ func (r Reader) SilentBridge(ctx context.Context, i *Instance) string {
 		if !expectsAddress(nic) {
 			continue
 		}
-		network, err := r.Incus.GetNetwork(ctx, nic["network"])
+		network, err := r.Incus.GetNetwork(ctx, app.NetworkOf(nic))
 		if err != nil || network.Type != "bridge" || isOff(network.Config["ipv4.dhcp"]) {
 			continue
 		}
@@ -41,7 +41,7 @@ func (r Reader) SilentBridge(ctx context.Context, i *Instance) string {
 // expectsAddress reports whether a device is a connected NIC on a managed network that has IPv4 enabled.
 func expectsAddress(nic map[string]string) bool {
 	unplugged := slices.ContainsFunc([]string{nic["attached"], nic["connected"]}, isOff)
-	return nic["type"] == "nic" && nic["network"] != "" && nic["ipv4.address"] != "none" && !unplugged
+	return nic["type"] == "nic" && app.NetworkOf(nic) != "" && nic["ipv4.address"] != "none" && !unplugged
 }
 
 // isOff reports whether a boolean setting that defaults to true is turned off.
@@ -73,7 +73,7 @@ func HasStaticAddress(devices map[string]map[string]string) bool {
 //
 // The address is static if gateway, the server's address with the prefix length of the bridge, is valid. Otherwise it is a DHCP reservation.
 func WithAddress(devices map[string]map[string]string, address netip.Addr, gateway netip.Prefix) map[string]map[string]string {
-	nic := app.DeviceAsWritten(devices["eth0"])
+	nic := devices["eth0"]
 	changes := map[string]string{"ipv4.address": address.String()}
 	if gateway.IsValid() {
 		changes["ipv4.address"] = netip.PrefixFrom(address, gateway.Bits()).String()

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
@@ -122,8 +123,8 @@ func (a App) settling(f fleet.Fleet) bool {
 // ManagedNetwork returns the first managed network that a NIC is attached to, in order of device name, or "" if there is none.
 func ManagedNetwork(devices map[string]map[string]string) string {
 	for _, name := range sortedKeys(devices) {
-		if d := devices[name]; d["type"] == "nic" && d["network"] != "" {
-			return d["network"]
+		if d := devices[name]; d["type"] == "nic" && app.NetworkOf(d) != "" {
+			return app.NetworkOf(d)
 		}
 	}
 	return ""

@@ -85,7 +85,7 @@ func HasOutdatedAccess(ctx context.Context, server Incus, all inventory.Project,
 	}
 
 	return slices.ContainsFunc(all.OfApp(upstreams...), func(service incus.Instance) bool {
-		bridge := service.ExpandedDevices["eth0"]["network"]
+		bridge := app.NetworkOf(service.ExpandedDevices["eth0"])
 		if app.StackOf(service.Config) == "" || bridge == "" {
 			return false
 		}

@@ -98,7 +98,9 @@ func joinAddresses(addresses []netip.Addr) string {
 
 // isAttached reports whether an instance has a device on the bridge.
 func (s bridgeState) isAttached(raw incus.Instance) bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(raw.ExpandedDevices)), func(device map[string]string) bool { return device["network"] == s.Name })
+	return slices.ContainsFunc(slices.Collect(maps.Values(raw.ExpandedDevices)), func(device map[string]string) bool {
+		return device["type"] == "nic" && app.NetworkOf(device) == s.Name
+	})
 }
 
 // firewall computes the rules of one bridge.
@@ -294,7 +296,7 @@ func Admit(ctx context.Context, server Incus, instances inventory.Project, proje
 	for _, other := range slices.Concat(upstreams, previousUpstreams) {
 		for _, raw := range instances.OfApp(other) {
 			if owner := app.StackOf(raw.Config); owner != "" {
-				owners[raw.ExpandedDevices["eth0"]["network"]] = owner
+				owners[app.NetworkOf(raw.ExpandedDevices["eth0"])] = owner
 			}
 		}
 	}
@@ -309,7 +311,7 @@ func Admit(ctx context.Context, server Incus, instances inventory.Project, proje
 	if err != nil {
 		return err
 	}
-	list, err = list.WithStates(ctx, server, func(raw incus.Instance) bool { return owners[raw.ExpandedDevices["eth0"]["network"]] != "" })
+	list, err = list.WithStates(ctx, server, func(raw incus.Instance) bool { return owners[app.NetworkOf(raw.ExpandedDevices["eth0"])] != "" })
 	if err != nil {
 		return err
 	}

@@ -143,7 +143,7 @@ func lostBridges(ctx context.Context, server Incus, instances []incus.Instance, 
 	suspects := map[string]bool{}
 	for _, raw := range instances {
 		for _, device := range raw.ExpandedDevices {
-			if name := device["network"]; name != "" && !slices.Contains(chains, launcher.BridgeChain+name) {
+			if name := app.NetworkOf(device); name != "" && !slices.Contains(chains, launcher.BridgeChain+name) {
 				suspects[name] = true
 			}
 		}

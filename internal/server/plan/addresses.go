@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/netip"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
@@ -30,7 +31,7 @@ func (t Task) OldAddress(network string) netip.Addr { return addressOn(network, 
 // addressOn returns the fixed address of an instance's eth0 if that device is on the network. For an instance that is suspended during an update, it
 // returns the address from before the suspension.
 func addressOn(network string, i *inventory.Instance) netip.Addr {
-	if i == nil || i.Devices["eth0"]["network"] != network {
+	if i == nil || app.NetworkOf(i.Devices["eth0"]) != network {
 		return netip.Addr{}
 	}
 	return cmp.Or(inventory.FixedAddress(i.Devices), i.HeldAddress)

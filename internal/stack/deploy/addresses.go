@@ -50,7 +50,7 @@ func (s Stack) assignAddresses(ctx context.Context, e *rollout.Engine) (services
 			if current == nil || current.Suspended { // Suspended: an update has stopped it in order to replace it
 				continue
 			}
-			slot := bridges[current.Devices["eth0"]["network"]].Slots[name] // on the instance's present bridge, which the update may change
+			slot := bridges[app.NetworkOf(current.Devices["eth0"])].Slots[name] // on the instance's present bridge, which the update may change
 			const startsAlongside = false
 			address := chooseAddress(slot, current, startsAlongside)
 			if err := s.ensureAddressAndFence(ctx, e, project, current, address); err != nil {

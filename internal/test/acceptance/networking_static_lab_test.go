@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
 const (
@@ -35,7 +37,7 @@ networks: {edge: {external: true}}
 // dhcpTraces returns what DHCP keeps on the server for an instance: its host file, its lease and the process of its client.
 func (s *stage) dhcpTraces(instance string) (found []string) {
 	s.t.Helper()
-	bridge := filepath.Join(s.Server().Dir, "networks", s.instance(instance).Devices["eth0"]["network"])
+	bridge := filepath.Join(s.Server().Dir, "networks", app.NetworkOf(s.instance(instance).Devices["eth0"]))
 	if files, _ := filepath.Glob(filepath.Join(bridge, "dnsmasq.hosts", "*"+instance+".eth0")); len(files) > 0 {
 		found = append(found, "host file")
 	}

@@ -191,7 +191,7 @@ func (w *World) answersCurl() {
 // serverOptionsFor returns the options for a server with the networks, API extensions and nodes that a recording needs.
 func serverOptionsFor(r recording.Stored) (options []incustest.Option) {
 	for _, i := range r.Instances {
-		if network := i.Devices["eth0"]["network"]; network != "" && len(r.Networks) == 0 {
+		if network := app.NetworkOf(i.Devices["eth0"]); network != "" && len(r.Networks) == 0 {
 			options = append(options, incustest.WithNetwork(network, "bridge", i.Address[:strings.LastIndex(i.Address, ".")]+".1/24"))
 		}
 		if card := i.Devices["eth1"]["parent"]; card != "" {

@@ -222,7 +222,7 @@ func (s *Shop) Beside(name, text string) *Shop {
 // BridgeOf returns the network of an instance's first interface.
 func (w *World) BridgeOf(instance string) incus.Network {
 	i, _ := w.Incus.Instance(instance)
-	n, _ := w.Incus.Network(i.Devices["eth0"]["network"])
+	n, _ := w.Incus.Network(app.NetworkOf(i.Devices["eth0"]))
 	return n
 }
 

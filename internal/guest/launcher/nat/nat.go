@@ -95,6 +95,9 @@ func (v View) Classify(f Flow) FlowAction {
 	return Keep
 }
 
+// HasHadPorts reports whether any rule is or was for the instance. Otherwise, Classify keeps all flows.
+func (v View) HasHadPorts() bool { return len(v.ownRules) > 0 }
+
 // isOutdated reports whether a flow contradicts the current rules. frontend is the address to which the client sends, and backend is where NAT delivers the
 // packets. A flow is outdated if frontend is or was one of the instance's published ports, and either that port is now forwarded elsewhere, or it is
 // closed and backend is the instance.

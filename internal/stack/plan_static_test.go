@@ -1,0 +1,57 @@
+package stack
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
+)
+
+func TestWhichUpdateLeavesDHCP(t *testing.T) {
+	const rolling = "{MODE: a}, deploy: {replicas: 2, update_config: {order: start-first}}, healthcheck: {test: [CMD, healthy]}"
+	for _, c := range []struct {
+		what, web, from, to, restorePoint string
+		static                            []string
+	}{
+		{what: "no change"},
+		{what: "a replacement without a restore point", from: "ZONE: a", to: "ZONE: b"},
+		{what: "a new image", from: "clock:1", to: "clock:2", static: []string{"clock", "db", "web"}},
+		{what: "a return to a restore point", from: "clock:1", to: "clock:2", restorePoint: "shop-g0"},
+		{what: "a rolling update", web: rolling, from: "web:1", to: "web:2"},
+	} {
+		file := shop
+		if c.web != "" {
+			file = strings.Replace(shop, "{MODE: a}", c.web, 1)
+		}
+		const usesDHCP = true
+		earlier := draftOf(t, file)
+		known := foundAfter(earlier.planProject(earlier.Project, compose.Latest, usesDHCP, nil, PrivateState{}))
+
+		next := draftAfter(t, known, strings.Replace(file, c.from, c.to, 1), func(a *Arguments) { a.RestorePoint = c.restorePoint })
+		var static []string
+		for name, text := range next.Plan(&Prior{Applied: true, Digest: earlier.Project.Digest}, known).Descriptions() {
+			if strings.Contains(text, "DHCP to a static address") {
+				static = append(static, name)
+			}
+		}
+		if slices.Sort(static); !slices.Equal(static, c.static) {
+			t.Errorf("%s: %v change over, want %v", c.what, static, c.static)
+		}
+	}
+}
+
+func TestWhoReportsALostFirewall(t *testing.T) {
+	for keys, othersReport := range map[string]bool{
+		`restart: always`:                   false,
+		`restart: always, ports: ["80:80"]`: true,
+		`restart: "no", ports: ["80:80"]`:   false,
+	} {
+		c := draftOf(t, strings.Replace(shop, "{MODE: a}", "{MODE: a}, "+keys, 1)).Plan(nil, PrivateState{})
+		for _, s := range c.Services {
+			if s.Want.OthersReportFirewall != othersReport {
+				t.Errorf("web with %s: for %s, OthersReportFirewall is %t", keys, s.Name, !othersReport)
+			}
+		}
+	}
+}
