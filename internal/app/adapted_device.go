@@ -1,8 +1,10 @@
 package app
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
+	"strings"
 )
 
 // The provider sometimes has to adapt a device that the user has configured, so that it works with the image or on the server. It then records the
@@ -34,6 +36,14 @@ func DeviceAsWritten(device map[string]string) map[string]string {
 	if device[KeyOriginalValues] == "" || json.Unmarshal([]byte(device[KeyOriginalValues]), &originals) != nil {
 		return device
 	}
+
+	// These two values have only been spelled differently. Take them from the device, so that a change by hand shows.
+	if originals["network"] != "" {
+		originals["network"] = cmp.Or(device["network"], device["parent"])
+	}
+	if originals["ipv4.address"] != "" {
+		originals["ipv4.address"], _, _ = strings.Cut(device["ipv4.address"], "/")
+	}
 	return withChanges(device, originals)
 }
 
@@ -45,6 +55,15 @@ func AdaptDeviceLike(existing, device map[string]string) map[string]string {
 	}
 	for key := range changes { // the tag names the changed keys, but holds their original values
 		changes[key] = existing[key]
+	}
+
+	// For the two values that are only spelled differently, the configuration wins; see DeviceAsWritten.
+	if _, isAdapted := changes["network"]; isAdapted {
+		maps.Copy(changes, AsParent(device["network"]))
+	}
+	if _, isAdapted := changes["ipv4.address"]; isAdapted && device["ipv4.address"] != "" {
+		address, _, _ := strings.Cut(existing["ipv4.address"], "/")
+		changes["ipv4.address"] = device["ipv4.address"] + strings.TrimPrefix(existing["ipv4.address"], address) // with the prefix length
 	}
 	return AdaptDevice(device, changes)
 }
@@ -59,3 +78,8 @@ func withChanges(device, changes map[string]string) map[string]string {
 
 // NetworkOf returns the managed network of a NIC, or "" if it has none. The provider may have rewritten the NIC to name its bridge as the parent.
 func NetworkOf(nic map[string]string) string { return DeviceAsWritten(nic)["network"] }
+
+// AsParent returns the changes for AdaptDevice with which a NIC names a managed bridge as its parent, instead of as its network.
+func AsParent(bridge string) map[string]string {
+	return map[string]string{"network": "", "nictype": "bridged", "parent": bridge}
+}

@@ -3,6 +3,7 @@ package provider_test
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -104,6 +105,26 @@ services: {web: {image: "registry.example.net/web:` + release + `", restart: alw
 			if got != c.want || (nic["parent"] != "") != strings.Contains(c.want, "/24") {
 				t.Errorf("%s, %s: got %s with %v, want %s", name, release, got, nic, c.want)
 			}
+		}
+	}
+}
+
+func TestStaticAddressThatWasChangedByHandIsRepaired(t *testing.T) {
+	t.Parallel()
+	for _, change := range []map[string]string{{"parent": incustest.DefaultNetwork}, {"ipv4.address": "172.30.5.10/24"}} {
+		s := NewShop(t)
+		s.Compose(`{networks: {default: {ipam: {config: [{subnet: 172.30.5.0/24}]}}},
+services: {web: {image: "registry.example.net/web:1.0.0", restart: always, networks: {default: {ipv4_address: 172.30.5.9}}}}}`)
+		s.MustApply(s.Config)
+		before, _ := s.Incus.Instance("shop-web")
+		want := maps.Clone(before.Devices["eth0"])
+
+		s.Must(s.Incus.Edit("shop-web", func(i *incus.Instance) { maps.Copy(i.Devices["eth0"], change) }))
+		s.MustNot("refresh", s.Refresh())
+		s.Expect("services.web.status", "drifted")
+		s.MustApply(s.Config)
+		if after, _ := s.Incus.Instance("shop-web"); !maps.Equal(after.Devices["eth0"], want) {
+			t.Errorf("after %v, eth0 is %v, want %v", change, after.Devices["eth0"], want)
 		}
 	}
 }

@@ -110,8 +110,7 @@ func checkImage(ctx context.Context, r *run) (err error) {
 		return r.unchangedFailure(inventory.ErrRefused, "start the rollout", problems[n].Err)
 	}
 	request := container.Inputs{Site: r.site, App: r.want.App, Plan: r.plan, Image: found, ApplyID: r.id, WithoutLog: r.WithoutLogs}
-	// A stack's isolation depends on that report; see package nftables.
-	reportsFirewall := (r.want.App.IsService() && !r.want.OthersReportFirewall) || r.want.App.Config[app.KeyMonitor] != ""
+	reportsFirewall := r.want.App.IsService() || r.want.App.Config[app.KeyMonitor] != "" // a stack's isolation depends on it; see package nftables
 	request.HasClients = r.want.HasClients() || reportsFirewall
 	r.containers, err = container.Prepare(ctx, r.Incus, r.instances, request)
 	if errors.Is(err, inventory.ErrRefused) {

@@ -54,7 +54,6 @@ func (d *Draft) planProject(project *compose.Project, level compose.Level, usesD
 	p.markMovesWithoutDowntime()
 	p.Strategy = p.chooseStrategy()
 	p.passOnStrategy()
-	p.chooseFirewallReporters()
 	return p.Change
 }
 

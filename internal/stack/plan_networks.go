@@ -230,14 +230,3 @@ func (all Services) NetworkMatches(ctx context.Context, e *rollout.Engine, n net
 	}
 	return (&deploy.Links{Engine: e, Network: n}).Match(ctx)
 }
-
-// chooseFirewallReporters spares most services the NAT cleaner, a process on the server that wakes at each change of the firewall. A service with clients
-// needs one anyway, and it also reports when the rules of the stack's node are lost. Without such a service on each node, all services get one.
-func (p *planner) chooseFirewallReporters() {
-	hasReporter := !p.spansCluster && slices.ContainsFunc(p.remainingServices(), func(s ServiceChange) bool {
-		return s.Want.HasClients() && !s.MayEnd() && !s.StaysStopped()
-	})
-	for n := range p.Services {
-		p.Services[n].Want.OthersReportFirewall = hasReporter
-	}
-}

@@ -40,18 +40,3 @@ func TestWhichUpdateLeavesDHCP(t *testing.T) {
 		}
 	}
 }
-
-func TestWhoReportsALostFirewall(t *testing.T) {
-	for keys, othersReport := range map[string]bool{
-		`restart: always`:                   false,
-		`restart: always, ports: ["80:80"]`: true,
-		`restart: "no", ports: ["80:80"]`:   false,
-	} {
-		c := draftOf(t, strings.Replace(shop, "{MODE: a}", "{MODE: a}, "+keys, 1)).Plan(nil, PrivateState{})
-		for _, s := range c.Services {
-			if s.Want.OthersReportFirewall != othersReport {
-				t.Errorf("web with %s: for %s, OthersReportFirewall is %t", keys, s.Name, !othersReport)
-			}
-		}
-	}
-}

@@ -3,7 +3,6 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"net"
@@ -17,7 +16,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/guest/launcher/nat"
 )
 
@@ -35,6 +33,8 @@ const (
 	busyInterval = 500 * time.Millisecond
 	// idleInterval is the longest wait if nothing changes.
 	idleInterval = time.Hour
+	// changeBufferSize has room for the notifications of a large write to an ACL. After losing any, the cleaner has to read all rules.
+	changeBufferSize = 1 << 20
 )
 
 // natCleaner is the state of the NAT cleaner for one container.
@@ -79,7 +79,7 @@ func cleanNAT(process, logFolder string) error {
 
 		timeout := idleInterval
 		// A rule can survive a restart of the container, so no rule change may follow when the container gets its address from DHCP.
-		awaitsAddress := len(c.view.InstanceAddrs) == 0 && time.Since(began) < time.Minute
+		awaitsAddress := !slices.ContainsFunc(c.view.InstanceAddrs, netip.Addr.Is4) && time.Since(began) < time.Minute
 		if isInterrupted || c.isDraining || awaitsAddress {
 			timeout = busyInterval
 		}
@@ -102,55 +102,9 @@ func newNATCleaner(process string) (*natCleaner, error) {
 	if err != nil {
 		return nil, err
 	}
+	_ = unix.SetsockoptInt(changes, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, changeBufferSize) // without it, the cleaner only has more work
 	err = unix.Bind(changes, &unix.SockaddrNetlink{Family: unix.AF_NETLINK, Groups: 1 << (unix.NFNLGRP_NFTABLES - 1)})
 	return &natCleaner{containerPidfd: container, changeSocket: changes}, err
-}
-
-// wakeCause is the reason why a wait has ended. A greater value includes the work for a smaller one.
-type wakeCause int
-
-const (
-	nothingRelevant wakeCause = iota
-	bridgesChanged
-	portsMayHaveChanged
-	containerExited
-)
-
-// wait blocks until the container exits, a rule for a port or a bridge changes, or the timeout expires.
-func (c *natCleaner) wait(timeout time.Duration) wakeCause {
-	for end := time.Now().Add(timeout); ; {
-		events := []unix.PollFd{{Fd: int32(c.containerPidfd), Events: unix.POLLIN}, {Fd: int32(c.changeSocket), Events: unix.POLLIN}}
-		_, _ = unix.Poll(events, int(timeout.Milliseconds())) // an interruption by a signal only causes another iteration
-		if events[0].Revents != 0 {
-			return containerExited
-		}
-
-		time.Sleep(settleDelay)
-		switch cause := c.readChanges(); {
-		case timeout != idleInterval || time.Now().After(end): // only the long idle wait continues after an irrelevant change
-			return portsMayHaveChanged
-		case cause != nothingRelevant:
-			return cause
-		}
-	}
-}
-
-// readChanges consumes all pending notifications, and returns what they concern.
-func (c *natCleaner) readChanges() (cause wakeCause) {
-	buffer := make([]byte, 8<<10)
-	for {
-		size, err := unix.Read(c.changeSocket, buffer)
-		switch {
-		case errors.Is(err, unix.ENOBUFS): // notifications were lost
-			cause = portsMayHaveChanged
-		case err != nil:
-			return cause
-		case bytes.Contains(buffer[:size], []byte(launcher.PortChain)):
-			cause = portsMayHaveChanged
-		case bytes.Contains(buffer[:size], []byte(launcher.BridgeChain)):
-			cause = max(cause, bridgesChanged)
-		}
-	}
 }
 
 // clean reads the current rules, and deletes stale flows if the rules for the container's ports have changed or connections are still draining.
@@ -159,15 +113,20 @@ func (c *natCleaner) clean() error {
 	if err != nil {
 		return err
 	}
-	if own := addressesIn(c.containerPidfd); len(own) > 0 {
-		c.view.InstanceAddrs = own
-	}
+	c.readAddresses()
 	c.view = c.view.WithRules(rules)
 
 	if slices.Equal(c.view.Rules(), c.rulesAtCleanup) && !c.isDraining {
 		return nil
 	}
 	return c.deleteStaleFlows()
+}
+
+// readAddresses updates the container's addresses, unless it has none or has exited.
+func (c *natCleaner) readAddresses() {
+	if own := addressesIn(c.containerPidfd); len(own) > 0 {
+		c.view.InstanceAddrs = own
+	}
 }
 
 // deleteStaleFlows deletes the connection tracking entries that contradict the current rules.

@@ -43,9 +43,9 @@ func (s *Server) checkChanged(i *instance, before map[string]map[string]string, 
 	return nil
 }
 
-// networkOf returns the network that a NIC names, or its parent if that is a bridge of a stack.
+// networkOf returns the network that a NIC names, or its parent if that stands for the bridge of a stack.
 func networkOf(nic map[string]string) string {
-	if nic["nictype"] == "bridged" && strings.HasPrefix(nic["parent"], app.BridgePrefix) {
+	if nic["nictype"] == "bridged" && app.NetworkOf(nic) != "" {
 		return nic["parent"]
 	}
 	return nic["network"]

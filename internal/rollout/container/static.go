@@ -34,6 +34,6 @@ func (s *Setup) prepareStaticNIC(spec renderer.Spec, config map[string]string, d
 		config["oci.dns.domain"] = "incus"
 	}
 	if nic := devices["eth0"]; !s.Site.Rules.Restricted() {
-		devices["eth0"] = app.AdaptDevice(nic, map[string]string{"network": "", "nictype": "bridged", "parent": nic["network"]})
+		devices["eth0"] = app.AdaptDevice(nic, app.AsParent(nic["network"]))
 	}
 }

@@ -26,7 +26,7 @@ type memberSummary struct {
 	ConfiguredIPs []netip.Addr        `json:"fixed,omitempty"` // the ipv4_address of each service that has one
 	Internal      bool                `json:"internal,omitempty"`
 	Sealed        bool                `json:"-"`
-	IsStatic      bool                `json:"-"` // a member has a static address
+	IsStatic      bool                `json:"static,omitempty"` // a member has a static address
 	// UsesHubs is false for a legacy bridge. Releases up to commit 22a7f2de don't know this field, and drop it when they write the bridge.
 	UsesHubs bool `json:"hubs,omitempty"`
 	Addressing
@@ -130,6 +130,7 @@ func (s bridgeState) desiredConfig(related neighbours) map[string]string {
 	config := map[string]string{
 		"raw.dnsmasq":      s.dnsmasqConfig(related),
 		"ipv4.dhcp.expiry": "8760h", // firewall rules contain the leased addresses, so leases must outlast a long shutdown
+		"dns.mode":         "",      // the default, to which a rollback returns
 		// Each bridge has an ACL of the same name. The empty value removes the tag from a bridge that no longer has members.
 		"security.acls": s.Name, "security.acls.default.ingress.action": "reject", "security.acls.default.egress.action": "allow", keyMembers: "",
 	}

@@ -24,8 +24,6 @@ type Request struct {
 	// KeepsRunning is set for a service whose instances keep running while others in its group stop. If the service has volumes, it is frozen while
 	// the restore point is taken. A rollback that restores data does stop it.
 	KeepsRunning bool
-	// OthersReportFirewall is set if another service of the stack has the helper process on this service's node that reports lost firewall rules.
-	OthersReportFirewall bool
 	// StaysOpen is set if a service with KeepsRunning also keeps its published ports open.
 	StaysOpen bool
 	Role      Role // how the service gets its clients

@@ -31,7 +31,7 @@ func TestARehearsalHasNoWayIntoTheHomeNetwork(t *testing.T) {
 		}
 		copies.Store(i.Config[app.KeyService], true)
 		for name, device := range i.Devices {
-			if device["parent"] != "" || device["type"] == "proxy" || strings.Contains(i.Config["raw.lxc"], "share.net = shop") {
+			if parent := device["parent"]; (parent != "" && !strings.HasPrefix(parent, "hl-sandb-")) || device["type"] == "proxy" || strings.Contains(i.Config["raw.lxc"], "share.net = shop") {
 				t.Errorf("%s has the device %s, or a live network", i.Name, name)
 			}
 		}
