@@ -10,13 +10,17 @@ import (
 
 func TestWhichUpdateLeavesDHCP(t *testing.T) {
 	const rolling = "{MODE: a}, deploy: {replicas: 2, update_config: {order: start-first}}, healthcheck: {test: [CMD, healthy]}"
+	all := []string{"clock", "db", "web"}
 	for _, c := range []struct {
 		what, web, from, to, restorePoint string
+		isOldIncus                        bool
 		static                            []string
 	}{
 		{what: "no change"},
 		{what: "a replacement without a restore point", from: "ZONE: a", to: "ZONE: b"},
-		{what: "a new image", from: "clock:1", to: "clock:2", static: []string{"clock", "db", "web"}},
+		{what: "a new image", from: "clock:1", to: "clock:2", static: all},
+		{what: "a variable of a service with data", from: "[db:/data]", to: "[db:/data], environment: {A: b}", static: all},
+		{what: "a new image on an older Incus", from: "clock:1", to: "clock:2", isOldIncus: true},
 		{what: "a return to a restore point", from: "clock:1", to: "clock:2", restorePoint: "shop-g0"},
 		{what: "a rolling update", web: rolling, from: "web:1", to: "web:2"},
 	} {
@@ -27,6 +31,7 @@ func TestWhichUpdateLeavesDHCP(t *testing.T) {
 		const usesDHCP = true
 		earlier := draftOf(t, file)
 		known := foundAfter(earlier.planProject(earlier.Project, compose.Latest, usesDHCP, nil, PrivateState{}))
+		known.SupportsStatic = !c.isOldIncus
 
 		next := draftAfter(t, known, strings.Replace(file, c.from, c.to, 1), func(a *Arguments) { a.RestorePoint = c.restorePoint })
 		var static []string

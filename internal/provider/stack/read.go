@@ -17,6 +17,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
@@ -87,6 +88,12 @@ func (o *stackWorkload) observe(ctx context.Context, e *rollout.Engine, m *model
 	if err != nil {
 		return failed(err)
 	}
+
+	server, err := e.Incus.GetServer(ctx)
+	if err != nil {
+		return failed(err)
+	}
+	o.memory.SupportsStatic = container.SupportsStaticAddresses(server)
 
 	// For instances on an offline node, Incus reports only the names. Mark their services as unreachable, and keep the rest of the state.
 	if services, anyUnreachable := markUnreachable(m.Services, all); anyUnreachable {

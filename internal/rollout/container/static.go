@@ -4,15 +4,21 @@ import (
 	"net/netip"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
 // This file configures a service that gets its address without DHCP. inventory.WithAddress writes the address itself.
 
+// SupportsStaticAddresses reports whether a server can set a static address in a container, and publish its ports.
+func SupportsStaticAddresses(server *incus.Server) bool {
+	return server.HasExtension(fixedStartExtension)
+}
+
 // StaticGateway returns the server's address on the bridge, with its prefix length, if the new containers get a static address. It returns the zero value
 // if they use DHCP.
 func (s *Setup) StaticGateway() netip.Prefix {
-	if s == nil || !s.App.Container.Options.HasStaticAddress || !s.Site.Server.HasExtension(fixedStartExtension) {
+	if s == nil || !s.App.Container.Options.HasStaticAddress || !SupportsStaticAddresses(s.Site.Server) {
 		return netip.Prefix{}
 	}
 	return s.networks.eth0Gateway

@@ -36,6 +36,7 @@ func TestEarlierStackLeavesDHCPAsAWhole(t *testing.T) {
 			w, resources := Replay(t, "testdata/releases/025ea623/containers.json")
 			w.EndsAtOnce("shop-migrate")
 			shop := resources["shop"]
+			shop.MustNot("refresh", shop.Refresh())
 			config := shop.Arguments()
 			maps.Copy(config, c.change)
 			if c.change["restore_point"] != nil {

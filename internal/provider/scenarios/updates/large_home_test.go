@@ -2,7 +2,6 @@ package updates_test
 
 import (
 	"net/http"
-	"slices"
 	"strings"
 	"testing"
 
@@ -18,19 +17,17 @@ func TestUpdateAvoidsTheRequestsThatGrowWithTheHome(t *testing.T) {
 			return r.Method == http.MethodGet && strings.HasSuffix(r.Path, kind) && r.Query.Get("recursion") != ""
 		}
 	}
-	s := RunningShop(t)
+	s := NewShop(t) // with one service, because several share some of their requests, depending on their timing
+	s.Compose(`{volumes: {data: }, services: {web: {image: "registry.example.net/web:${TAG}", restart: always, volumes: [data:/data]}}}`)
+	s.MustApply(s.Tag("1.0.0"))
 	s.Incus.ResetRequests()
 	s.MustApply(s.Tag("1.1.0"))
+	if n := s.Incus.Count(isListOf("/instances")); n > 8 {
+		t.Errorf("the update has listed the instances %d times", n)
+	}
+
 	s.MustBeSettled(s.Tag("1.1.0"))
 	if n := s.Incus.Count(isListOf("/snapshots")); n > 0 {
 		t.Errorf("%d requests have listed snapshots with their details", n)
-	}
-
-	requests := s.Incus.Requests()
-	requests = requests[slices.IndexFunc(requests, StopsAnInstance):]
-	isStart := func(r incustest.Request) bool { return strings.Contains(string(r.Body), `"action":"start"`) }
-	down := requests[:slices.IndexFunc(requests, isStart)]
-	if n := len(slices.DeleteFunc(down, func(r incustest.Request) bool { return !isListOf("/instances")(r) })); n > 2 {
-		t.Errorf("%d requests have listed the instances between the first stop and the first start", n)
 	}
 }
