@@ -15,6 +15,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // Replica contains the facts about a replica that determine the names, locations and owners of its volumes.
@@ -252,7 +253,13 @@ func (s *Set) Fill(ctx context.Context, instance string, written renderer.Writte
 		if (v.Want.Common != nil && v.Want.Common.Empty) || s.takesOver(v) {
 			continue
 		}
-		err := s.here().FillStoragePoolVolume(ctx, v.Pool, v.Name, instance, written.Of(v.Want.Path), owner)
+		fill := func() error {
+			return s.here().FillStoragePoolVolume(ctx, v.Pool, v.Name, instance, written.Of(v.Want.Path), owner)
+		}
+		err := fill()
+		if errors.Is(err, incus.ErrBusy) && s.store.Clock.Sleep(ctx, retry.FileServerDelay) == nil { // the instance's file server was exiting
+			err = fill()
+		}
 		if err != nil && !errors.Is(err, incus.ErrUnsupported) {
 			return fmt.Errorf("could not copy the image's files at %s to volume %s: %w", v.Want.Path, v.Name, err)
 		}

@@ -1,10 +1,13 @@
 package updates_test
 
 import (
+	"cmp"
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
@@ -29,5 +32,28 @@ func TestUpdateAvoidsTheRequestsThatGrowWithTheHome(t *testing.T) {
 	s.MustBeSettled(s.Tag("1.1.0"))
 	if n := s.Incus.Count(isListOf("/snapshots")); n > 0 {
 		t.Errorf("%d requests have listed snapshots with their details", n)
+	}
+}
+
+// On a busy server, the file server of a new instance can be exiting when its volume is filled. That outlasts the quick retries of a request.
+func TestVolumeIsFilledAlthoughTheFileServerExits(t *testing.T) {
+	t.Parallel()
+	s := NewShop(t)
+	s.Compose(`{volumes: {data: }, services: {web: {image: "registry.example.net/web:1.0.0", restart: always, volumes: [data:/data]}}}`)
+	var end time.Time
+	isExiting := func(r incustest.Request) bool {
+		if !strings.HasSuffix(r.Path, "/instances/shop-web/sftp") {
+			return false
+		}
+		end = cmp.Or(end, s.Clock.Now().Add(incus.FileServerExit))
+		return s.Clock.Now().Before(end)
+	}
+	for n := range 20 {
+		s.Incus.FailNth(n+1, isExiting, http.StatusInternalServerError, "dial unix /proc/self/fd/27/forkfile.sock: connect: no such file or directory")
+	}
+
+	s.MustApply(s.Config)
+	if end.IsZero() {
+		t.Error("the apply hasn't read the files of the image")
 	}
 }
