@@ -73,7 +73,6 @@ func (e *Engine) newRun(ctx context.Context, want plan.Request, kind renderer.Re
 	route := traffic.Route{
 		Before: seen, App: want.App, Type: kind, Endpoint: want.Endpoint, Network: at.Network, DrainTimeout: want.Rollout.DrainTimeout, Outdated: p.Outdated,
 		NetworkDetails: at.NetworkDetails, Ports: r.newPublisher(seen, want.App.Ports, p.Instances()),
-		KeepsAddresses: want.App.Container.Options.HasStaticAddress && !want.StartsFirst() && !p.Has(plan.Remove),
 	}
 	if want.StartsFirst() {
 		route.Names = e.Names

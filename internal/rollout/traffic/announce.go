@@ -36,10 +36,6 @@ type announcer struct {
 	App       string
 	Warn      func(title, format string, args ...any)
 
-	// skipsSwitches is set if no App used this one when the apply began, and its addresses stay. Looking for a new user means listing all instances, and
-	// clients would wait meanwhile. Such a user gets the addresses from AnnounceAll, at the end of the apply.
-	skipsSwitches bool
-
 	mu         sync.Mutex
 	overridden []string // instances that were passed to Include or Exclude
 }
@@ -78,10 +74,6 @@ func (a *announcer) Close() {
 // Announce can be called at any time and concurrently. It does nothing if nothing has changed.
 func (a *announcer) Announce(ctx context.Context, in, out []*inventory.Instance) error {
 	a.Exclude(out...)
-	if isSwitch := len(in)+len(out) > 0; isSwitch && a.skipsSwitches {
-		return nil
-	}
-
 	ctx, stop := retry.Detached(ctx, retry.FollowersTimeout) // an interruption would leave some Apps with the old replicas
 	defer stop()
 	d, err := a.Upstreams.dependencies(ctx)

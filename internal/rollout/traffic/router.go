@@ -32,8 +32,6 @@ type Route struct {
 	Ports          *publish.Publisher // manages the published ports of the host
 	Names          Names              // the DNS server with the App's name; nil for none
 	DrainTimeout   time.Duration
-	// KeepsAddresses is set if each new instance takes over the address of the old one, and no replica is removed.
-	KeepsAddresses bool
 	// Outdated reports whether an instance has the previous configuration and is being replaced.
 	Outdated func(*inventory.Instance) bool
 }
@@ -77,7 +75,6 @@ func NewRouter(server Incus, u *Upstreams, route Route, warn func(title, format 
 		mu: make(turn, 1), // a mutex made from a channel
 	}
 	r := &Router{route: route, incus: server, endpoint: endpoint, warn: warn, dependents: &announcer{Upstreams: u, App: route.Before.Name, Warn: warn}}
-	r.dependents.skipsSwitches = route.KeepsAddresses && len(u.dependenciesIn(route.Before.Project).of(route.Before.Name)) == 0
 
 	if yielder, ok := route.Type.(renderer.Yielder); ok { // the App type supports a VRRP address
 		r.addresses = append(r.addresses, floating{yielder, route.App, u})
