@@ -73,7 +73,8 @@ func WithoutAddresses(devices map[string]map[string]string) (map[string]map[stri
 			}
 			free[name][key] = value
 		}
-		if strings.Contains(device["ipv4.address"], "/") && device["ipv4.gateway"] != "none" { // Incus refuses to start a NIC with a gateway but without its static address
+		// Incus refuses to start a NIC with a gateway but without its static address.
+		if strings.Contains(device["ipv4.address"], "/") && device["ipv4.gateway"] != "none" {
 			delete(free[name], "ipv4.gateway")
 		}
 	}

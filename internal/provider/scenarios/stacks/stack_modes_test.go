@@ -31,7 +31,8 @@ func TestARehearsalHasNoWayIntoTheHomeNetwork(t *testing.T) {
 		}
 		copies.Store(i.Config[app.KeyService], true)
 		for name, device := range i.Devices {
-			if parent := device["parent"]; (parent != "" && !strings.HasPrefix(parent, "hl-sandb-")) || device["type"] == "proxy" || strings.Contains(i.Config["raw.lxc"], "share.net = shop") {
+			hasOtherParent := device["parent"] != "" && !strings.HasPrefix(device["parent"], "hl-sandb-")
+			if hasOtherParent || device["type"] == "proxy" || strings.Contains(i.Config["raw.lxc"], "share.net = shop") {
 				t.Errorf("%s has the device %s, or a live network", i.Name, name)
 			}
 		}
