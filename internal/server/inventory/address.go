@@ -71,11 +71,11 @@ func HasStaticAddress(devices map[string]map[string]string) bool {
 // WithAddress returns a copy of devices in which eth0 has a fixed address. app.AdaptDevice marks the address as added by the provider, so that it
 // doesn't count as drift from the configuration. app.DeviceAsWritten undoes such additions.
 //
-// The address is static if gateway, the server's address with the prefix length of the bridge, is valid. Otherwise it is a DHCP reservation.
+// The address is static if it is in the subnet of gateway, the server's address on the bridge. Otherwise it is a DHCP reservation, which Incus validates.
 func WithAddress(devices map[string]map[string]string, address netip.Addr, gateway netip.Prefix) map[string]map[string]string {
 	nic := devices["eth0"]
 	changes := map[string]string{"ipv4.address": address.String()}
-	if gateway.IsValid() {
+	if gateway.Contains(address) {
 		changes["ipv4.address"] = netip.PrefixFrom(address, gateway.Bits()).String()
 		changes["ipv4.gateway"] = cmp.Or(nic["ipv4.gateway"], gateway.Addr().String()) // "none" if the default route is on the LAN
 	}
