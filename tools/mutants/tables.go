@@ -307,9 +307,11 @@ var tables = []table{
 			"hub.go acl", "roster.go newRosterEntry assignHubs sharedNetworks", "connect.go neighboursOf aclEdit", "spoofing.go",
 		},
 		excuses: map[string]string{
-			`upstreamRules: !f.protectsApp(other) is false`: "ingressRules asks the same",
-			`upstreamRules: len(upstreams) == 0 is false`:   "it only saves a request",
-			`desiredConfig: gateway.IsValid() is true`:      "only the creation of a bridge has no address, and Connect writes these keys after it",
+			`upstreamRules: !f.protectsApp(other) is false`:        "ingressRules asks the same",
+			`upstreamRules: len(upstreams) == 0 is false`:          "it only saves a request",
+			`ingressRules: app.StackOf(raw.Config) != "" is false`: "clientRules asks the same",
+			`ingressRules: !f.protectsApp(used) is false`:          "upstreamRules asks the same",
+			`desiredConfig: !gateway.Addr().Is4() is false`:        "only the creation of a bridge has no address, and Connect writes these keys after it",
 		},
 	},
 	{

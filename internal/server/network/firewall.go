@@ -99,7 +99,7 @@ func joinAddresses(addresses []netip.Addr) string {
 // isAttached reports whether an instance has a device on the bridge.
 func (s bridgeState) isAttached(raw incus.Instance) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(raw.ExpandedDevices)), func(device map[string]string) bool {
-		return device["type"] == "nic" && app.NetworkOf(device) == s.Name
+		return app.NetworkOf(device) == s.Name
 	})
 }
 
