@@ -18,7 +18,7 @@ func TestNoPlanOrApplyListsSnapshotsWithTheirDetails(t *testing.T) {
 	s := RunningShop(t)
 	s.MustApply(s.Tag("1.1.0"))
 	s.MustBeSettled(s.Tag("1.1.0"))
-	s.Expect("restore_points.0", "shop-g0")
+	s.Expect("restore_points", "[shop-g0]")
 
 	isList := func(r incustest.Request) bool {
 		return r.Method == http.MethodGet && strings.HasSuffix(r.Path, "/snapshots") && r.Query.Get("recursion") != ""
