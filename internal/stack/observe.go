@@ -202,8 +202,8 @@ type PrivateState struct {
 	Cluster      *Cluster                  `json:"cluster,omitempty"`
 	ImageTags    map[string]*follow.Record `json:"tags,omitempty"` // keyed by image, so that its services update together
 	RoomForPoint restore.RetentionRoom     `json:"room,omitzero"`  // which kinds of apply would delete no restore point
-	// SupportsStatic is set if the server supports static addresses. Otherwise a stack gains nothing from leaving DHCP.
-	SupportsStatic bool `json:"static,omitempty"`
+	// NeedsDHCP is set if the server is too old for static addresses, so that the stack would gain nothing from a change-over.
+	NeedsDHCP bool `json:"needs_dhcp,omitempty"`
 }
 
 // WasCreated reports whether the stack exists and its creation has finished.

@@ -55,7 +55,7 @@ func draftAfter(t *testing.T, known PrivateState, text string, changes ...func(*
 func applied(d *Draft) PrivateState { return foundAfter(d.Plan(nil, PrivateState{})) }
 
 func foundAfter(c Change) PrivateState {
-	known := PrivateState{Services: Services{}, SupportsStatic: true}
+	known := PrivateState{Services: Services{}}
 	for order, s := range c.Services {
 		a := s.Want.App
 		seen := inventory.App{Name: a.Name, Type: a.Type, Replicas: map[string]*inventory.Replica{}}

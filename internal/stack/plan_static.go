@@ -20,7 +20,7 @@ func (b appBuilder) hasStaticAddresses() bool {
 // mayLeaveDHCP reports whether the change may also replace all other services. A rescue shouldn't depend on more than it must, and Incus can't change a
 // bridge while a node is offline.
 func (c Change) mayLeaveDHCP() bool {
-	return c.privateState.SupportsStatic && c.Strategy.Kind == plan.StackRecreate && !c.IsRescue() && !c.hasOfflineNode()
+	return !c.privateState.NeedsDHCP && c.Strategy.Kind == plan.StackRecreate && !c.IsRescue() && !c.hasOfflineNode()
 }
 
 // leavesDHCP reports whether an existing service gets a static address in this change.

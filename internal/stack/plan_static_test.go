@@ -31,7 +31,7 @@ func TestWhichUpdateLeavesDHCP(t *testing.T) {
 		const usesDHCP = true
 		earlier := draftOf(t, file)
 		known := foundAfter(earlier.planProject(earlier.Project, compose.Latest, usesDHCP, nil, PrivateState{}))
-		known.SupportsStatic = !c.isOldIncus
+		known.NeedsDHCP = c.isOldIncus
 
 		next := draftAfter(t, known, strings.Replace(file, c.from, c.to, 1), func(a *Arguments) { a.RestorePoint = c.restorePoint })
 		var static []string

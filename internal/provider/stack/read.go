@@ -93,7 +93,7 @@ func (o *stackWorkload) observe(ctx context.Context, e *rollout.Engine, m *model
 	if err != nil {
 		return failed(err)
 	}
-	o.memory.SupportsStatic = container.SupportsStaticAddresses(server)
+	o.memory.NeedsDHCP = !container.SupportsStaticAddresses(server)
 
 	// For instances on an offline node, Incus reports only the names. Mark their services as unreachable, and keep the rest of the state.
 	if services, anyUnreachable := markUnreachable(m.Services, all); anyUnreachable {
