@@ -119,7 +119,7 @@ func TestOfficialBridgeLetsOutOnlyItsOwnAddresses(t *testing.T) {
 	}
 
 	t.Log("the bridge of an earlier release")
-	bridge := strings.TrimSpace(s.incus("config", "device", "get", "one-web", "eth0", "network"))
+	bridge := strings.TrimSpace(s.incus("config", "device", "get", "one-web", "eth0", "parent"))
 	s.onServer("network", "acl", "rule", "remove", bridge, "egress", "action=drop")
 	run.settled()
 	t.Logf("without the rule, the packet arrives: %t", arrives()) // not if this machine has rp_filter

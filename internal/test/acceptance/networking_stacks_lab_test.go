@@ -71,7 +71,7 @@ networks: {edge: {external: true, name: door_default}, back: {internal: true}, f
 // nameServersOf returns the processes of dnsmasq on the bridges of some instances.
 func (s *stage) nameServersOf(instances ...string) (processes string) {
 	for _, name := range instances {
-		bridge := strings.TrimSpace(s.incus("config", "device", "get", name, "eth0", "network"))
+		bridge := strings.TrimSpace(s.incus("config", "device", "get", name, "eth0", "parent"))
 		file, err := os.ReadFile(filepath.Join(s.Server().Dir, "networks", bridge, "dnsmasq.pid"))
 		if err != nil {
 			s.t.Fatal(err)

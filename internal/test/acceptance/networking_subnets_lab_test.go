@@ -16,7 +16,7 @@ func TestOfficialBridgeHasItsSubnetAlone(t *testing.T) {
 	run := s.cli()
 	run.file("shop/compose.yaml", `services: {web: {image: "example/service:1", restart: always}}`)
 	run.apply(s.provider() + stack("shop"))
-	bridge := strings.TrimSpace(s.incus("config", "device", "get", "shop-web", "eth0", "network"))
+	bridge := strings.TrimSpace(s.incus("config", "device", "get", "shop-web", "eth0", "parent"))
 	gateway := strings.TrimSpace(s.onServer("network", "get", bridge, "ipv4.address"))
 	if !app.BridgeRange.Overlaps(netip.MustParsePrefix(gateway)) {
 		t.Errorf("the bridge has %s", gateway)
