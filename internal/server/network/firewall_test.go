@@ -317,20 +317,20 @@ func TestWhoReachesAService(t *testing.T) {
 		return instance("wiki", network, "", app.KeyUses, "db="+uses)
 	}
 	var (
-		private        = db("hl-1", "10.0.1.9", "")
-		running        = instance("wiki", "incusbr0", "10.0.7.9", app.KeyUses, "db=shop-db")
-		public         = db("hl-1", "10.0.1.9", "8080:80/tcp")
-		stopped        = db("hl-1", "", "8080:80/tcp")
-		leaving        = instance("shop-old", "hl-1", "10.0.1.9", app.KeyStack, "shop", app.KeyPorts, "8080:80/tcp")
-		service        = instance("blog-web", "incusbr0", "", app.KeyStack, "blog", app.KeyUses, "db=shop-db", app.KeyPorts, "8080:80/tcp")
-		visitor        = instance("visitor", "hl-1", "10.0.1.9", app.KeyPorts, "8080:80/tcp")
-		published      = rules{allow(incus.NetworkACLRule{Description: "published by shop-db", Destination: "10.0.1.9", Protocol: "tcp", DestinationPort: "80"})}
-		admitted       = rules{allow(incus.NetworkACLRule{Description: "upstream: wiki uses shop-db", Source: "10.0.7.0/24", Destination: "10.0.1.9"})}
-		formerly       = rules{allow(incus.NetworkACLRule{Description: peerRule, Source: "10.0.7.0/24"})}
-		byHand         = rules{allow(incus.NetworkACLRule{Description: "mine", Source: "10.0.7.0/24", Destination: "10.0.1.8,10.0.1.9"})}
-		ofOtherAddress = rules{allow(incus.NetworkACLRule{Description: "upstream: wiki uses shop-db", Source: "10.0.7.200", Destination: "10.0.1.9"})}
-		unaimed        = rules{{Description: "upstream: wiki uses shop-db", Source: "10.0.7.0/24"}}
-		offline        = func(name string) incus.Instance { return incus.Instance{Name: name, Status: incus.StatusError} }
+		private   = db("hl-1", "10.0.1.9", "")
+		running   = instance("wiki", "incusbr0", "10.0.7.9", app.KeyUses, "db=shop-db")
+		public    = db("hl-1", "10.0.1.9", "8080:80/tcp")
+		stopped   = db("hl-1", "", "8080:80/tcp")
+		leaving   = instance("shop-old", "hl-1", "10.0.1.9", app.KeyStack, "shop", app.KeyPorts, "8080:80/tcp")
+		service   = instance("blog-web", "incusbr0", "", app.KeyStack, "blog", app.KeyUses, "db=shop-db", app.KeyPorts, "8080:80/tcp")
+		visitor   = instance("visitor", "hl-1", "10.0.1.9", app.KeyPorts, "8080:80/tcp")
+		published = rules{allow(incus.NetworkACLRule{Description: "published by shop-db", Destination: "10.0.1.9", Protocol: "tcp", DestinationPort: "80"})}
+		admitted  = rules{allow(incus.NetworkACLRule{Description: "upstream: wiki uses shop-db", Source: "10.0.7.0/24", Destination: "10.0.1.9"})}
+		formerly  = rules{allow(incus.NetworkACLRule{Description: peerRule, Source: "10.0.7.0/24"})}
+		byHand    = rules{allow(incus.NetworkACLRule{Description: "mine", Source: "10.0.7.0/24", Destination: "10.0.1.8,10.0.1.9"})}
+		elsewhere = rules{allow(incus.NetworkACLRule{Description: "upstream: wiki uses shop-db", Source: "10.0.7.200", Destination: "10.0.1.9"})}
+		unaimed   = rules{{Description: "upstream: wiki uses shop-db", Source: "10.0.7.0/24"}}
+		offline   = func(name string) incus.Instance { return incus.Instance{Name: name, Status: incus.StatusError} }
 	)
 	for _, c := range []struct {
 		what      string
@@ -357,7 +357,7 @@ func TestWhoReachesAService(t *testing.T) {
 		{"the address of that App", instances{private, running}, nil, fromApp, true},
 		{"a neighbour of that App", instances{private, running}, nil, "10.0.7.8 10.0.1.9 tcp 5432", false},
 		{"that App to another service", instances{private, client("incusbr0", "shop-db")}, nil, "10.0.7.9 10.0.1.8 tcp 5432", false},
-		{"a neighbour of an App that is admitted already", instances{private, client("incusbr0", "shop-db")}, ofOtherAddress, fromApp, false},
+		{"a neighbour of an App that is admitted already", instances{private, client("incusbr0", "shop-db")}, elsewhere, fromApp, false},
 		{"an App with another upstream", instances{private, client("incusbr0", "pg")}, nil, fromApp, false},
 		{"an App behind a router", instances{private, client("overlay", "shop-db")}, nil, fromApp, false},
 		{"an App without IPv4", instances{private, client("ipv6only", "shop-db")}, nil, fromApp, false},
