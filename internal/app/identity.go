@@ -19,7 +19,5 @@ func (id Identity) Environment() map[string]string {
 		"HOMELABOPS_NODE":       id.Node,
 		"HOMELABOPS_INSTANCE":   id.Instance,
 		"HOMELABOPS_GENERATION": strconv.Itoa(id.Generation),
-
-		DeprecatedReplicaVariable: id.Replica,
 	}
 }

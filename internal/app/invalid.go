@@ -56,6 +56,6 @@ func isNonNegativeInt(text string) bool {
 // imported instance.
 func IdentityOf(config map[string]string) Identity {
 	generation, _ := strconv.Atoi(config["environment.HOMELABOPS_GENERATION"])
-	replica := cmp.Or(config["environment.HOMELABOPS_REPLICA"], config["environment."+DeprecatedReplicaVariable])
+	replica := cmp.Or(config["environment.HOMELABOPS_REPLICA"], config["environment.HOMELABOPS_MEMBER"]) // the name in format 0
 	return Identity{App: config["environment.HOMELABOPS_APP"], Replica: replica, Generation: max(generation, 0)}
 }

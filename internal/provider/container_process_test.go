@@ -47,7 +47,6 @@ func TestProcessAndStopSignalOfANewContainer(t *testing.T) {
 		"args":               {"", Values{"args": []any{"job", `a\b`}}, "SIGTERM", `start|job|a\b`},
 		"no args":            {"", Values{"args": []any{}}, "SIGTERM", "start"},
 		"command and args":   {"", Values{"command": []any{"run"}, "args": []any{"job"}}, "SIGTERM", "run|job"},
-		"key in config":      {"", Values{"config": Values{"oci.entrypoint": "own 'x y'"}}, "SIGTERM", "own|x y"},
 		"init":               {"", Values{"init": true}, "SIGTERM", image},
 		"init, image signal": {"SIGQUIT", Values{"init": true}, "SIGQUIT", image},
 		"own raw.lxc":        {"", Values{"config": Values{"raw.lxc": "lxc.execute.cmd = own"}}, "SIGINT", ""},
@@ -226,8 +225,8 @@ func TestInvalidProcessArgumentsAreRefused(t *testing.T) {
 		{"Invalid tmpfs", Values{"tmpfs": []any{"/dev/shm"}, "shm_size": "1g"}},
 		{"Invalid tmpfs", With(storing("/data"), "tmpfs", []any{"/data"})},
 		{"Invalid environment variable", Values{"environment": Values{"a\nb": "c"}}},
-		{"Reserved configuration key", Values{"args": []any{"a"}, "config": Values{"oci.entrypoint": "b"}}},
-		{"Reserved configuration key", Values{"user": "www", "config": Values{"oci.uid": "1"}}},
+		{"Reserved configuration key", Values{"config": Values{"oci.entrypoint": "b"}}},
+		{"Reserved configuration key", Values{"config": Values{"oci.uid": "1"}}},
 	} {
 		Says(t, w.App().Plan(containerApp(tc.arguments)).Diagnostics, tc.title)
 	}

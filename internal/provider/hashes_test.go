@@ -97,6 +97,7 @@ func (p pinned) line(t *testing.T, kind renderer.Renderer) string {
 // gainfulChanges are the hashes that differ from those of the latest release, with an upgrade step in the changelog.
 var gainfulChanges = []string{
 	"galera f205eaaf0bf2a889fa34d1ae0435ef5f 0b6d05856760c90de0b697007149eca4",
+	"haproxy/vrrp 9ccdac317d9fef737ceaa429ae4a33f0 23f3bf9b115923ba8fc41d104606a93d",
 	"prometheus 2efa36e1f6651664432caf26d76f1e64 2258395ab91e9e597e5e15ab96e3b8e6",
 }
 

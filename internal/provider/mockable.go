@@ -38,13 +38,11 @@ func flattenNestedType(a *tfprotov6.SchemaAttribute) {
 		return
 	}
 
-	if !a.Deprecated {
-		a.Description += " Each has these attributes:\n"
-		for _, field := range a.NestedType.Attributes {
-			a.Description += fmt.Sprintf("\n  - `%s`: %s", field.Name, field.Description)
-		}
-		a.Description += "\n\n  Their types are below."
+	a.Description += " Each has these attributes:\n"
+	for _, field := range a.NestedType.Attributes {
+		a.Description += fmt.Sprintf("\n  - `%s`: %s", field.Name, field.Description)
 	}
+	a.Description += "\n\n  Their types are below."
 	a.Type = a.ValueType()
 	a.NestedType = nil
 }

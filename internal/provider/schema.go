@@ -18,8 +18,6 @@ import (
 
 // model is the provider's configuration.
 type model struct {
-	deprecatedModel
-
 	Address           types.String `tfsdk:"address"`
 	Remote            types.String `tfsdk:"remote"`
 	Project           types.String `tfsdk:"project"`
@@ -155,5 +153,4 @@ func (p *Provider) Schema(_ context.Context, _ provider.SchemaRequest, resp *pro
 			},
 		},
 	}
-	addDeprecated(resp.Schema.Attributes)
 }

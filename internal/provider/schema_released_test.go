@@ -22,13 +22,14 @@ func TestNoReleasedNameDisappears(t *testing.T) {
 	}
 	var present []string
 	for line := range strings.Lines(string(golden)) {
-		present = append(present, strings.Replace(strings.TrimSpace(line), " deprecated", "", 1))
+		present = append(present, strings.TrimSpace(line))
 	}
 	present = append(present, paramLines(t)...)
 	for line := range strings.Lines(string(released)) {
 		line = strings.TrimSpace(line)
 		if !slices.Contains(present, line) && !slices.Contains(present, strings.Replace(line, " required", " optional", 1)) {
-			t.Errorf("a release had %q, which is now missing or different. Configurations must keep working: keep it, and deprecate it if needed", line)
+			t.Errorf("a release had %q, which is now missing or different. "+
+				"Keep it. Or, if users gain, delete that line from schema.txt and add the upgrade step to the changelog", line)
 		}
 	}
 	if *updateGolden { // the next release has these too

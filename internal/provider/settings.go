@@ -36,7 +36,7 @@ type settings struct {
 
 func newSettings(m model) (settings, diag.Diagnostics) {
 	var s settings
-	diags := m.readDeprecated()
+	var diags diag.Diagnostics
 	for _, one := range []struct {
 		to   *string
 		from types.String

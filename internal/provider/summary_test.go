@@ -35,7 +35,6 @@ func TestEachPlanOfAnAppSaysWhatItIs(t *testing.T) {
 	machine.MustApply(Disposable(Nas()))
 	c := machine.Plan(Disposable(Nas(Values{"image": "web/1.1.0"})))
 	c.Expect(t, "rollout_plan.summary", "#2: 1.0.0 → 1.1.0 (minor), blue-green, with downtime; changed: image")
-	c.Expect(t, "rollout_plan.steps", "[replace nas]")
 
 	w.Edit("nas", func(i *incus.Instance) { i.Status = incus.StatusStopped })
 	w.MustNot("refresh", machine.Refresh())

@@ -72,7 +72,7 @@ func sentence(err error) string { return strings.TrimSuffix(err.Error(), ".") + 
 // CheckApp returns the problems in the parts that all types share: environment, configuration, limits, files, profiles
 // and health.
 func CheckApp(a App) []Problem {
-	return slices.Concat(checkEnvironment(a.Environment), checkConfig(a.Config, a.Container), checkLimits(a.Limits), checkFiles(a.Files),
+	return slices.Concat(checkEnvironment(a.Environment), checkConfig(a.Config), checkLimits(a.Limits), checkFiles(a.Files),
 		checkProfiles(a.Profiles), checkHealth(a.Health), checkLifecycle(a))
 }
 
@@ -101,7 +101,7 @@ func checkEnvironment(environment map[string]string) []Problem {
 	return problems
 }
 
-func checkConfig(config map[string]string, container Container) []Problem {
+func checkConfig(config map[string]string) []Problem {
 	var problems []Problem
 	for _, key := range slices.Sorted(maps.Keys(config)) {
 		at := fmt.Sprintf("config[%q]", key)
@@ -117,9 +117,8 @@ func checkConfig(config map[string]string, container Container) []Problem {
 			refuse("use environment = { " + strings.TrimPrefix(key, "environment.") + " = … } instead.")
 		case strings.HasPrefix(key, "limits."):
 			refuse("use limits = { … } instead, which is updated in place.")
-		case IsContainerKey(key) && container.Config()[key] != "", key == CommandKey && container.Args != nil,
-			(key == "oci.uid" || key == "oci.gid") && container.NamesUser():
-			refuse("command, args, user or working_dir already sets this key: remove it.")
+		case IsContainerKey(key):
+			refuse("use command, user or working_dir instead.")
 		case strings.HasPrefix(key, "volatile."), strings.HasPrefix(key, "image."):
 			refuse("Incus sets this key: remove it.")
 		}

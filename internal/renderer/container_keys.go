@@ -43,7 +43,7 @@ func ContainerOf(config, image map[string]string) (Container, error) {
 type Process struct {
 	UID, GID uint32
 	Dir      string
-	// Environment holds the variables that raw.lxc sets to an empty value, which `incus exec` would not set by itself.
+	// Environment is always nil, but its name is in those hashes.
 	Environment map[string]string
 	Prefix      []string `json:",omitempty"` // if the instance has a launcher, the words that run a command through it
 }
@@ -52,7 +52,7 @@ type Process struct {
 func ProcessOf(config map[string]string) Process {
 	uid, _ := strconv.ParseUint(config["oci.uid"], 10, 32) // unset for root
 	gid, _ := strconv.ParseUint(config["oci.gid"], 10, 32)
-	p := Process{UID: uint32(uid), GID: uint32(gid), Dir: config["oci.cwd"], Environment: emptyVariables(config[RawLXCKey])}
+	p := Process{UID: uint32(uid), GID: uint32(gid), Dir: config["oci.cwd"]}
 
 	if s, launched := launcher.Parse(config[launcher.Key]); launched {
 		p.Prefix = []string{launcher.Path, launcher.Exec}

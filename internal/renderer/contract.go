@@ -248,9 +248,6 @@ type File struct {
 	ForUser bool `json:",omitempty"`
 	// ReadOnly keeps even root in a container from writing to the file. It is not hashed.
 	ReadOnly bool `json:",omitempty"`
-	// HashedAs is the Digest that hashes use in place of that of Content. A type sets it to the digest of the content that earlier releases
-	// wrote, so that an improved file reaches new instances without replacing the deployed ones.
-	HashedAs string `json:",omitempty"`
 	// Volume is the name of the volume that contains the file; empty for the root disk. The engine sets it.
 	Volume string
 }

@@ -1,7 +1,6 @@
 package renderer
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -17,9 +16,7 @@ const hashBytes = 16
 // ColdHash hashes everything that can't be updated in place: the image and all fields of s except InPlace. If the hash
 // changes, the engine replaces the instance, so the hash must be stable across provider releases. The caller must render s
 // from an app.Identity without node, instance name or generation. The engine passes no version, which may be unknown.
-func (s Spec) ColdHash(image, version string) string { return hash(s.coldParts(image, version)) }
-
-func (s Spec) coldParts(image, version string) map[string]any {
+func (s Spec) ColdHash(image, version string) string {
 	parts := map[string]any{
 		"image":    image,
 		"version":  version,
@@ -37,7 +34,7 @@ func (s Spec) coldParts(image, version string) map[string]any {
 	if settings := s.Container.Keyless(); len(settings) > 0 {
 		parts["process"] = settings
 	}
-	return parts
+	return hash(parts)
 }
 
 // InPlaceHash returns a hash of everything that can change without replacing the instance: description, limits,
@@ -100,7 +97,7 @@ func canonicalFiles(files []File) []canonicalFile {
 		if f.Secret {
 			continue
 		}
-		all = append(all, canonicalFile{f.Path, cmp.Or(f.HashedAs, Digest(f.Content)), f.Permissions(), f.UID, f.GID})
+		all = append(all, canonicalFile{f.Path, Digest(f.Content), f.Permissions(), f.UID, f.GID})
 	}
 	return all
 }

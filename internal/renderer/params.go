@@ -16,7 +16,6 @@ type Param struct {
 	Fields      []Param         // fields of an Object, or of each object in a List or in Named; a List without Fields contains strings
 	Check       func(any) error // optional validation; called only if the value matches Kind
 	Secret      bool            // stored only in Terraform's state
-	Deprecated  string          // if set, what to do instead of setting the parameter
 }
 
 // Kind is the type of a parameter's value.

@@ -1,7 +1,6 @@
 package renderer
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -47,21 +46,6 @@ func RawLXC(signal string, signalChosen bool, providerLines []string, fromProfil
 		return strings.Join(lines, "\n")
 	}
 	return strings.Join(lines, "\n") + configMarker + strings.ReplaceAll(fromConfig, ReadOnlyRoot, readOnlyHook)
-}
-
-var emptyVariable = regexp.MustCompile(`(?m)^lxc\.environment = "([^=\n]+)="$`)
-
-// emptyVariables returns the environment variables that a raw.lxc value sets to "", or nil if there are none. Only provider releases without the launcher
-// wrote such lines.
-func emptyVariables(raw string) map[string]string {
-	var all map[string]string
-	for _, match := range emptyVariable.FindAllStringSubmatch(raw, -1) {
-		if all == nil {
-			all = map[string]string{}
-		}
-		all[match[1]] = ""
-	}
-	return all
 }
 
 // WithConfiguredLXC returns an existing instance's raw.lxc value with the lines from `config` replaced by fromConfig. It keeps the lines that RawLXC has

@@ -25,14 +25,13 @@ func (s *Spec) AddSecrets(t Type, a App) error {
 		if err := s.AddFiles(file); err != nil {
 			return err
 		}
-		s.addDeprecatedSecret(name, file)
 	}
 	return nil
 }
 
-// IsUserSecret reports whether a file is in a folder of user-defined secrets.
+// IsUserSecret reports whether a file is in the folder of user-defined secrets.
 func IsUserSecret(f File) bool {
-	return strings.HasPrefix(f.Path, SecretsPath) || isDeprecatedSecret(f)
+	return strings.HasPrefix(f.Path, SecretsPath)
 }
 
 // takes reports whether the type reads the App's secret with this name.

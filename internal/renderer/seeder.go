@@ -34,12 +34,8 @@ type Source struct {
 	Archive string
 }
 
-// Auditor is implemented by App types whose deployed instances may have a known weakness, such as a software version that can lose data, or a script from
-// an earlier provider release.
+// Auditor is implemented by App types whose deployed instances may have a known weakness, such as a software version that can lose data.
 type Auditor interface {
 	// Audit returns a warning if a running instance has such a weakness. It returns none if it can't tell.
 	Audit(ctx context.Context, machine Machine, instance string) app.Warnings
 }
-
-// ReplaceAdvice is a sentence for an Auditor's warnings. It tells the user how to get new instances without making any other change.
-const ReplaceAdvice = "The next update that replaces the instances fixes this. To replace them now, add any variable to environment"

@@ -128,9 +128,6 @@ func (d *destruction) run(ctx context.Context) error {
 	if err := d.volumes.SettleCopies(ctx, d.app); err != nil { // comes first, because it refuses volumes in a newer format
 		return err
 	}
-	if err := d.pointStore().ConvertFormat0(ctx, d.app); err != nil {
-		return err
-	}
 	if err := d.rollBackJournal(ctx); err != nil {
 		return err
 	}

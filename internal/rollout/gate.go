@@ -155,7 +155,7 @@ func (r *run) checkMounts(ctx context.Context, rep *replica, gateErr error) erro
 		return r.instances.ExplainExit(ctx, rep.next.Name, gateErr)
 	}
 
-	hidden, err := mount.FindWithRetries(ctx, r.Incus, r.Clock, rep.next.Seen, rep.want.Spec.NeededFiles())
+	hidden, err := mount.FindWithRetries(ctx, r.Incus, r.Clock, rep.next.Seen, rep.want.Spec.AllFiles())
 	switch {
 	case len(hidden) > 0:
 		return errors.Join(refusedError{mount.Join(hidden)}, gateErr)

@@ -203,9 +203,6 @@ func (e *Engine) LockStack(ctx context.Context, name string, services []string) 
 	for _, service := range services {
 		with.held[service].term = with.termOf(lease.OfOwner(name))
 	}
-	if e.Leases != nil {
-		e.Leases.DeleteFree(ctx, e.reader().Project(), services)
-	}
 
 	return with, ctx, func() {
 		releaseServices()

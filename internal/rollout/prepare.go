@@ -20,13 +20,7 @@ import (
 func (r *run) prepare(ctx context.Context) error {
 	r.logStart(ctx)
 
-	// Convert what an earlier release of the provider has stored (format 0). The restore points come first, because only the instances' old tags show
-	// that a conversion is needed, and Migrate replaces those tags.
-	err := r.pointStore().ConvertFormat0(ctx, r.seen)
-	if err == nil {
-		err = r.instances.Migrate(ctx, r.seen)
-	}
-	if err != nil {
+	if err := r.instances.Migrate(ctx, r.seen); err != nil {
 		return r.partwayFailure("convert what an earlier provider has stored", "", err)
 	}
 	// An interrupted apply may have recorded the success of its rollout (the commit) on only some of the instances.

@@ -13,12 +13,9 @@ import (
 type Draft struct {
 	Arguments
 	Project *compose.Project
-
-	atStoredLevel projectAtLevel // the project as the provider release that created the stack reads it; zero if that makes no difference
 }
 
-// Load reads the Compose files of a stack. existing holds its current services. If an earlier release of the provider created them, that affects how
-// the files are interpreted. If the overlay check fails, Load returns the Draft together with the error.
+// Load reads the Compose files of a stack. existing holds its current services. If the overlay check fails, Load returns the Draft together with the error.
 func Load(ctx context.Context, a Arguments, existing Services) (*Draft, error) {
 	a.Input.Project = a.Network.Project
 	a.Input.CopiedFolders = existing.adoptedFolders() // these folders must remain volumes
@@ -34,7 +31,6 @@ func Load(ctx context.Context, a Arguments, existing Services) (*Draft, error) {
 
 	a.Overrides = withPreStartSteps(a.Overrides, project)
 	d := &Draft{Arguments: a, Project: project}
-	d.atStoredLevel = d.readAtStoredLevel(ctx, existing)
 	return d, d.checkOverlay()
 }
 

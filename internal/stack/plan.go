@@ -15,15 +15,10 @@ import (
 // Plan computes the change from the state that the last refresh found to the configuration. prior is nil for a new stack. Plan does no I/O
 // and does not modify its inputs.
 func (d *Draft) Plan(prior *Prior, state PrivateState) Change {
-	// A stack from an earlier release keeps ignoring the Compose settings which that release ignored, until it gets new instances anyway.
-	if c, keepsLevel := d.planAtStoredLevel(prior, state); keepsLevel {
-		return c
-	}
-
 	usesDHCP := state.Services.useDHCP()
-	c := d.planProject(d.Project, compose.Latest, usesDHCP, prior, state)
+	c := d.planWith(usesDHCP, prior, state)
 	if usesDHCP && c.mayLeaveDHCP() {
-		return d.planProject(d.Project, compose.Latest, !usesDHCP, prior, state)
+		return d.planWith(!usesDHCP, prior, state)
 	}
 	return c
 }
@@ -31,11 +26,10 @@ func (d *Draft) Plan(prior *Prior, state PrivateState) Change {
 // planner builds a Change step by step. Other code treats a Change as read-only.
 type planner struct{ Change }
 
-// planProject plans a Compose project that was loaded at the given compatibility level, which determines the Compose settings that take effect.
-func (d *Draft) planProject(project *compose.Project, level compose.Level, usesDHCP bool, prior *Prior, state PrivateState) Change {
+func (d *Draft) planWith(usesDHCP bool, prior *Prior, state PrivateState) Change {
 	p := planner{Change{priorState: prior, privateState: state}}
 	p.appBuilder = appBuilder{
-		Arguments: d.Arguments, Project: project, compatLevel: level, usesDHCP: usesDHCP,
+		Arguments: d.Arguments, Project: d.Project, usesDHCP: usesDHCP,
 		existingServices: state.Services, cluster: state.Cluster,
 		volumeKeys: knownVolumes(d.Input.Name, state.Services), sharedFolderKeys: knownFolders(d.Input.Name, state.Services),
 	}

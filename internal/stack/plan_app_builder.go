@@ -19,9 +19,8 @@ import (
 // services, and the decisions about storage, networks and nodes that apply to the whole stack.
 type appBuilder struct {
 	Arguments
-	Project     *compose.Project
-	compatLevel compose.Level // determines which Compose settings take effect; lower for a stack from an earlier release
-	usesDHCP    bool          // the stack is from an earlier release, and hasn't changed over to static addresses
+	Project  *compose.Project
+	usesDHCP bool // the stack is from an earlier release, and hasn't changed over to static addresses
 
 	existingServices Services                 // as found by the last refresh
 	volumeKeys       volumeKeys               // finds the existing Incus volume for a Compose volume

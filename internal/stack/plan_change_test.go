@@ -1,7 +1,6 @@
 package stack
 
 import (
-	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -87,34 +86,6 @@ func TestHowThePlanDescribesAnEdit(t *testing.T) {
 		change := draftOf(t, strings.Replace(shop, c.from, c.to, 1)).Plan(&Prior{Applied: true}, applied(draftOf(t, shop)))
 		if change.Strategy.Kind != c.strategy || !maps.Equal(change.Descriptions(), c.services) {
 			t.Errorf("%s: got %s with %q", c.what, change.Strategy.Kind, change.Descriptions())
-		}
-	}
-}
-
-func TestSettingsThatAnEarlierReleaseIgnoredWaitForAReplacement(t *testing.T) {
-	for _, c := range []struct {
-		key, settings string        // the settings are added to the service web
-		ignoredAt     compose.Level // the last level that ignores them
-	}{
-		{"mac_address", `mac_address: "02:00:00:00:00:01", tmpfs: ["/a:ro"], labels: [a=b]`, compose.OptionsLevel},
-	} {
-		file := strings.Replace(shop, "{MODE: a}", "{MODE: a}, "+c.settings, 1)
-		earlier := draftOf(t, file, func(a *Arguments) { a.Input.Level = c.ignoredAt })
-		known := foundAfter(earlier.planProject(earlier.Project, c.ignoredAt, true /* uses DHCP */, nil, PrivateState{}))
-		prior := &Prior{Applied: true, Digest: earlier.Project.Digest}
-
-		same := draftAfter(t, known, file).Plan(prior, known)
-		if len(same.Descriptions()) > 0 || same.Project.Digest != prior.Digest || !strings.Contains(fmt.Sprint(same.Warnings), c.key+" of web") {
-			t.Errorf("%s: the upgrade plans %q, and warns %q", c.key, same.Descriptions(), same.Warnings)
-		}
-
-		next := draftAfter(t, known, strings.Replace(file, "ZONE: a", "ZONE: b", 1)).Plan(prior, known)
-		if got := next.Descriptions()["web"]; got != "replace: "+c.key+", DHCP to a static address" {
-			t.Errorf("%s: the next update plans %q", c.key, got)
-		}
-
-		if got := draftOf(t, file).Plan(prior, applied(draftOf(t, shop))).Descriptions()["web"]; !strings.HasPrefix(got, "replace") {
-			t.Errorf("%s: a stack at the latest level plans %q", c.key, got)
 		}
 	}
 }

@@ -6,15 +6,13 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
-	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
 // exposureWarnings warns about existing services that more clients can reach after the change, because they join the LAN or a network shared with
 // other stacks. Published ports need no warning, because the plan shows them in the attribute `endpoints`.
 func (c Change) exposureWarnings() (all app.Warnings) {
 	for _, s := range c.remainingServices() {
-		// The comparison needs the record (the configuration stored on the instances), from a release that reads the Compose files at SwarmLevel or later.
-		if s.existing == nil || s.existing.record == nil || s.existing.level() < compose.SwarmLevel {
+		if s.existing == nil || s.existing.record == nil {
 			continue
 		}
 		add := func(format string, args ...any) {

@@ -64,9 +64,8 @@ func (b appBuilder) prefersFixedAddresses() bool {
 		return true
 	}
 
-	isOnOverlay := b.Network.Uplink != ""                // OVN assigns its own addresses
-	staysAsBefore := b.compatLevel == compose.FirstLevel // switching would replace instances just because the provider is newer
-	return !isOnOverlay && !staysAsBefore && !b.hasOfflineNode()
+	isOnOverlay := b.Network.Uplink != "" // OVN assigns its own addresses
+	return !isOnOverlay && !b.hasOfflineNode()
 }
 
 // placementInput describes the stack for package placement.

@@ -4,8 +4,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
 func TestWhichUpdateLeavesDHCP(t *testing.T) {
@@ -30,7 +28,7 @@ func TestWhichUpdateLeavesDHCP(t *testing.T) {
 		}
 		const usesDHCP = true
 		earlier := draftOf(t, file)
-		known := foundAfter(earlier.planProject(earlier.Project, compose.Latest, usesDHCP, nil, PrivateState{}))
+		known := foundAfter(earlier.planWith(usesDHCP, nil, PrivateState{}))
 		known.NeedsDHCP = c.isOldIncus
 
 		next := draftAfter(t, known, strings.Replace(file, c.from, c.to, 1), func(a *Arguments) { a.RestorePoint = c.restorePoint })

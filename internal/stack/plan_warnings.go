@@ -15,7 +15,7 @@ import (
 
 // AllWarnings returns the warnings to show when the plan contains changes.
 func (c Change) AllWarnings() app.Warnings {
-	all := slices.Concat(c.privateFileWarnings(), c.copyWarnings(), c.warningsOf(c.Project.Notes), c.profileWarnings(), c.exposureWarnings())
+	all := slices.Concat(c.copyWarnings(), c.warningsOf(c.Project.Notes), c.profileWarnings(), c.exposureWarnings())
 	// restore_point was newly set for a stack that has never been applied.
 	if !c.wasApplied() && c.RestorePoint != "" && (c.priorState == nil || c.RestorePoint != c.priorState.RestorePoint) {
 		all = append(all, app.Warning{Title: "Argument has no effect", Text: "restore_point is only recorded, because the stack is new or imported. " +

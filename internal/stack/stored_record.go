@@ -38,12 +38,6 @@ type summary struct {
 	SharedNamed map[string]string `json:"shared_named,omitempty"`
 	// OwnsShare is set if the service writes to a network share or to shared storage, and no second instance may do so at the same time.
 	OwnsShare bool `json:"owns_share,omitempty"`
-	// Level is the compatibility level at which the Compose files were read, which determines the settings that take effect. Releases up to commit
-	// bb7b1b59 know only the three flags below, each of which means that a certain level was reached. setLevel writes both forms.
-	Level    compose.Level `json:"level,omitempty"`
-	Options  bool          `json:"options,omitempty"`
-	Strict   bool          `json:"strict,omitempty"`
-	Restarts bool          `json:"restarts,omitempty"`
 	// Bridge is the network of the service's instances.
 	Bridge network.Bridge `json:"bridge,omitzero"`
 	// These fields duplicate other parts of the record. While the instance's node is offline, only the summary in the private state can be read.
@@ -63,7 +57,7 @@ type record struct {
 	Digest    string   `json:"digest"`    // digest of the Compose project
 	Summary   summary  `json:"summary"`
 	Aliases   []string `json:"aliases"`
-	// Access is empty for a stack whose level still ignores the Compose networks.
+	// Access is empty in a record of release 4a513180.
 	Access network.Access `json:"access,omitzero"`
 	// Services lists all services of the stack, so that a service which has lost its instances is noticed.
 	Services []string `json:"services,omitempty"`
@@ -110,7 +104,6 @@ func (b appBuilder) newRecord(s compose.Service, order int, image compose.Image,
 		}
 	}
 
-	r.Summary.setLevel(b.compatLevel)
 	r.EnvFileVars = b.Project.Env.Sets
 	r.PrivatePaths = map[string][]string{}
 

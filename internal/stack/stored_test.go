@@ -118,7 +118,7 @@ func fill(v reflect.Value) {
 
 // notStored lists what a service never has, what only an apply adds to it, and what must not be in a tag.
 var notStored = strings.Fields(`
-	Arguments ClosesRoutes App.Files.0.HashedAs
+	Arguments ClosesRoutes
 	Drained.0 FixedName Group Listing Overrides Page Proxied RestorePoint Rollout.ClientWait Rollout.FollowsWork Spellings Spots VersionImplied
 	App.Alone App.Description App.Floating App.Params App.Restore App.StableName App.Unknown App.VM App.Container.PrefersInit
 	App.Secrets App.SecretsUID App.Variables App.Files.0.Content App.Files.0.Volume App.Health.Exec.As App.Health.Exec.Shown

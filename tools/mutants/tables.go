@@ -220,7 +220,7 @@ var tables = []table{
 	},
 	{
 		path:  "internal/stack/check_volumes_test.go",
-		rules: []string{"check_volumes.go checkVolumeNames checkSharedNames", "check.go checkEnv", "deprecated.go checkTilde"},
+		rules: []string{"check_volumes.go checkVolumeNames checkSharedNames", "check.go checkEnv", "check_mounts.go checkTilde"},
 	},
 	{path: "internal/stack/request_imports_test.go", rules: []string{"request_imports.go withDataChecks needsNoImport"}},
 	{path: "internal/stack/request_folders_test.go", rules: []string{"request_folders.go expectedDataIn newFolders"}},

@@ -27,8 +27,3 @@ output "sites" {
   description = "Entry for params.sites of a shared Caddy."
   value       = local.sites
 }
-
-output "site" {
-  description = "Deprecated: use upstreams and sites. Site block for a Caddyfile. It reaches only an application with volumes."
-  value       = "${var.domain} {\n  reverse_proxy ${var.name}:${var.port}\n}\n"
-}

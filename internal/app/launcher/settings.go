@@ -69,11 +69,8 @@ type Settings struct {
 	BridgeAddress string `json:"bridge,omitempty"`
 	// ServerAddrs lists the server's own addresses, which the instance can reach only through the bridge. It is set in the same case.
 	ServerAddrs []string `json:"server,omitempty"`
-	// DockerDNS puts Docker's name server address 127.0.0.11 into /etc/resolv.conf. Releases up to commit bb7b1b59 used the bridge's address instead.
+	// DockerDNS puts Docker's name server address 127.0.0.11 into /etc/resolv.conf.
 	DockerDNS bool `json:"docker_dns,omitempty"`
-	// FormerDNS lists the bridge addresses that the service had as its name server under those releases. The service may have stored one of them, so
-	// they must keep answering.
-	FormerDNS []netip.Addr `json:"former_dns,omitempty"`
 	// AwaitsAddress makes the launcher wait for an IP address. It is set if Incus starts the instance before DHCP has responded.
 	AwaitsAddress bool `json:"awaits_address,omitempty"`
 	// NameServer is the server's address on the bridge if eth0 has a static address. The launcher checks that it answers.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -21,14 +20,13 @@ import (
 // dockerDNS is the address of Docker's embedded name server. Many nginx and HAProxy configurations hard-code it.
 var dockerDNS = netip.AddrFrom4([4]byte{127, 0, 0, 11})
 
-// forwardDNS redirects DNS queries for dockerDNS, and for the former name servers that the program may have stored, to server. own is the container's
-// address.
+// forwardDNS redirects DNS queries for dockerDNS to server. own is the container's address.
 //
 // The kernel does the forwarding, because a forwarding process would conflict with a service that listens on port 53 itself. The equivalent commands are:
 //
 //	ip route add local 127.0.0.11 dev lo src OWN table local
 //	nft add rule launcher dns ip daddr 127.0.0.11 th dport 53 dnat to SERVER
-func forwardDNS(own, server netip.Addr, former []netip.Addr) error {
+func forwardDNS(own, server netip.Addr) error {
 	// struct rtmsg: family, prefix lengths of destination and source, TOS, table, protocol, scope, type and flags.
 	route := []byte{unix.AF_INET, 32, 0, 0, unix.RT_TABLE_LOCAL, unix.RTPROT_BOOT, unix.RT_SCOPE_HOST, unix.RTN_LOCAL, 0, 0, 0, 0}
 	err := sendNetlink(unix.NETLINK_ROUTE, netlinkMessage(unix.RTM_NEWROUTE, route, field(unix.RTA_DST, dockerDNS.AsSlice()),
@@ -37,13 +35,10 @@ func forwardDNS(own, server netip.Addr, former []netip.Addr) error {
 		return err
 	}
 
-	var rules [][]byte
-	for _, address := range append([]netip.Addr{dockerDNS}, former...) {
-		if address.Is4() && address != server {
-			rules = append(rules, slices.Concat(isQueryFor(address), dnatTo(server)))
-		}
+	if server == dockerDNS {
+		return dnsChain.setRules()
 	}
-	return dnsChain.setRules(rules...)
+	return dnsChain.setRules(slices.Concat(isQueryFor(dockerDNS), dnatTo(server)))
 }
 
 var dnsChain = nftChain{name: "dns", kind: "nat", hook: unix.NF_INET_LOCAL_OUT}
@@ -63,12 +58,7 @@ func writeResolvConf(s launcher.Settings, own netip.Addr) error {
 		return nil
 	}
 
-	var former []netip.Addr
-	if s.DockerDNS {
-		stored, _ := os.ReadFile(linuxserverResolverFile)
-		former = append(slices.Clone(s.FormerDNS), storedNameServer(string(stored)))
-	}
-	err := forwardDNS(own, server, former)
+	err := forwardDNS(own, server)
 	warnOnError("answer at "+dockerDNS.String(), err)
 
 	if len(s.Resolver.Servers) > 0 { // the user may rely on them to keep queries from the server's name servers
@@ -91,21 +81,4 @@ func withDockerDNS(resolvConf string, server netip.Addr) string {
 		lines[at] = "nameserver " + dockerDNS.String()
 	}
 	return strings.Join(lines, "\n")
-}
-
-// linuxserverResolverFile is where the nginx-based images of linuxserver.io store the name server's address at their first start.
-const linuxserverResolverFile = "/config/nginx/resolver.conf"
-
-// bridgeResolverPattern matches the content of that file if it was generated with an address that a stack's bridge gets by default.
-var bridgeResolverPattern = regexp.MustCompile(`(?s)auto-generated.*\nresolver +(172\.(?:16|31)\.\d+\.1) +valid=30s;`)
-
-// storedNameServer returns the bridge address in the content of linuxserverResolverFile, or the zero value if there is none. After a restore on another
-// server, that file is the only record of the former bridge's address.
-func storedNameServer(content string) netip.Addr {
-	match := bridgeResolverPattern.FindStringSubmatch(content)
-	if match == nil {
-		return netip.Addr{}
-	}
-	address, _ := netip.ParseAddr(match[1])
-	return address
 }

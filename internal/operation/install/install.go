@@ -36,7 +36,6 @@ func (b Backup) placements(ctx context.Context) ([]placement, error) {
 	}
 
 	settings := b.Settings
-	settings.SupportsClusters = true // the agents of this release can back up clustered Apps, such as PostgreSQL
 	return placementsOnNodes(ctx, b.Engine, "backup-"+settings.Name, settings, agents)
 }
 

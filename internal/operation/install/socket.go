@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -100,25 +98,6 @@ func (d DockerSocket) Read(ctx context.Context) (states map[string]string, warni
 
 // isPermanent reports whether an instance is a regular one, rather than a helper container or part of a sandbox.
 func isPermanent(raw incus.Instance) bool { return !temporary.IsInstance(raw.Name) }
-
-// UnlistedStacks warns about stacks whose Docker labels are not stored on the server, because an earlier release of the provider applied them. The
-// socket can't list their services until their next apply has stored the labels.
-func (d DockerSocket) UnlistedStacks(ctx context.Context) app.Warnings {
-	project, _ := inventory.ReadProject(ctx, d.Engine.Incus, inventory.NoStates) // if this fails, Check reports the error
-	names := map[string]bool{}
-	for _, raw := range project.Instances {
-		_, hasListing := listing.Of(raw.Config) // the stored data from which the socket describes a service
-		if !hasListing && raw.Config[app.KeyService] != "" && isPermanent(raw) {
-			names[app.StackOf(raw.Config)] = true
-		}
-	}
-	if len(names) == 0 {
-		return nil
-	}
-	return app.Warnings{app.Warningf("Apply twice", "the server lacks the labels of these stacks: %s. "+
-		"The apply after this one stores them, and restarts nothing. Until then, a proxy that reads the socket has no routes to them.",
-		strings.Join(slices.Sorted(maps.Keys(names)), ", "))}
-}
 
 // Apply creates or replaces the agent on each node, and returns the instance names. Errors contain a *rollout.Failure.
 func (d DockerSocket) Apply(ctx context.Context) (instances []string, warnings app.Warnings, err error) {

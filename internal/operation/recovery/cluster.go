@@ -62,27 +62,6 @@ func (j *Job) checkSeed(opened *openedBackup) error {
 	return nil
 }
 
-// checkAgentsSupportClusters rejects backup agents from an earlier release, which would freeze all members of a cluster. A plan skips this check,
-// because the same apply may replace the agents first.
-func (j *Job) checkAgentsSupportClusters(ctx context.Context) error {
-	if j.clusterSource == nil {
-		return nil
-	}
-
-	for _, name := range j.Destinations() {
-		agents, err := backup.FindAgents(ctx, j.Engine.PointStore(), name)
-		if err != nil {
-			return err
-		}
-		for _, a := range agents {
-			if a.Running() && !a.Settings.SupportsClusters {
-				return validationError("%s is from an earlier provider, and can't back up a cluster. First apply the homelabops_backup %q", a.Name, name)
-			}
-		}
-	}
-	return nil
-}
-
 // archiveWarnings warns if a restored App has an archive. The App continues from an earlier state, so what it writes may conflict with the later entries
 // that the archive already has.
 func (j *Job) archiveWarnings() []inventory.Problem {

@@ -171,9 +171,6 @@ func (j *Job) validateForApply(ctx context.Context) error {
 		}
 	}
 
-	if err := j.checkAgentsSupportClusters(ctx); err != nil {
-		return err
-	}
 	problems, err := j.coverageProblems(ctx)
 	return errors.Join(err, inventory.Errors(problems))
 }

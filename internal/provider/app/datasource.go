@@ -69,5 +69,4 @@ func (d *DataSource) Schema(_ context.Context, _ datasource.SchemaRequest, resp 
 			},
 		},
 	}
-	addDeprecatedData(resp.Schema.Attributes)
 }

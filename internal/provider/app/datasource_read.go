@@ -23,8 +23,6 @@ import (
 )
 
 type dataModel struct {
-	deprecatedDataModel
-
 	Name      types.String `tfsdk:"name"`
 	ID        types.String `tfsdk:"id"`
 	Type      types.String `tfsdk:"type"`
@@ -104,7 +102,6 @@ func (d *DataSource) Read(ctx context.Context, req datasource.ReadRequest, resp 
 	case err != nil:
 		resp.Diagnostics.Append(d.connection.Diagnose(ctx, fmt.Sprintf("read the lock of App %q", name), err))
 	}
-	m.Members, m.Lease = m.Instances, m.Lock
 	resp.Diagnostics.Append(resp.State.Set(ctx, &m)...)
 }
 

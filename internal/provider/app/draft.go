@@ -17,7 +17,6 @@ import (
 // draft is the desired state, as read from a configuration. Arguments with unknown values are left out.
 type draft struct {
 	workload.Draft
-	overrides   string // name of the argument that has the overrides
 	unknownKeys []unknownKey
 	projects    map[string]string // upstream name to project, for upstreams written as "<project>/<name>"
 }

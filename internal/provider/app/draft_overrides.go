@@ -51,9 +51,7 @@ func checkOwner(v any) error {
 
 // readOverrides reads the "overrides" argument. Each replica's params are merged on top of the App's params.
 func (d *draft) readOverrides(m *model, found renderer.Renderer, given map[string]any) {
-	written, name := m.overrides()
-	d.overrides = name
-	value := native(written)
+	value := native(m.Overrides)
 	if !renderer.Known(value) {
 		d.MarkUnknown("overrides")
 	}
@@ -62,11 +60,11 @@ func (d *draft) readOverrides(m *model, found renderer.Renderer, given map[strin
 	}
 	entries, ok := value.(map[string]any)
 	if !ok {
-		d.Refuse(path.Root(name), "Wrong type",
-			"%s must be an object keyed by ordinal or node name, such as { \"0\" = { environment = { ROLE = \"first\" } } }.", name)
+		d.Refuse(path.Root("overrides"), "Wrong type",
+			"overrides must be an object keyed by ordinal or node name, such as { \"0\" = { environment = { ROLE = \"first\" } } }.")
 		return
 	}
-	d.checkKeys(name, slices.SortedFunc(maps.Keys(entries), domain.CompareKeys))
+	d.checkKeys("overrides", slices.SortedFunc(maps.Keys(entries), domain.CompareKeys))
 	d.Want.Overrides = map[string]plan.Override{}
 	for _, key := range slices.Sorted(maps.Keys(entries)) {
 		if unset(entries[key]) {
@@ -94,8 +92,8 @@ type override struct {
 
 // refuse records an error. It puts the path in the message, because a Terraform path can't point into a dynamic value.
 func (o *override) refuse(at, summary, format string, args ...any) {
-	where := fmt.Sprintf("%s[%q]%s", o.draft.overrides, o.key, at)
-	o.draft.Refuse(path.Root(o.draft.overrides), summary, "%s: %s", where, fmt.Sprintf(format, args...))
+	where := fmt.Sprintf("overrides[%q]%s", o.key, at)
+	o.draft.Refuse(path.Root("overrides"), summary, "%s: %s", where, fmt.Sprintf(format, args...))
 }
 
 // add records problems at a path relative to overrides[key], such as ".params".
@@ -183,7 +181,7 @@ func (d *draft) checkReplicas() {
 			o.refuse("."+p.Path, p.Summary, "%s", p.Detail)
 		}
 	}
-	d.checkAccord(d.overrides)
+	d.checkAccord("overrides")
 }
 
 // checkAccord refuses an override of a setting that must be the same on all replicas.

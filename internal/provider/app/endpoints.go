@@ -37,26 +37,11 @@ func withPorts(addresses []string, ports []app.Published) types.List {
 	return outcome.Texts(append(addresses, outcome.Ports(ports)...))
 }
 
-// lacksPorts reports whether an earlier release has left the ports out of "endpoints". They are added with the next image or port, so that an
-// upgrade of the provider changes no output.
-func (m *model) lacksPorts(ports []app.Published) bool {
-	if m.Endpoints.IsNull() || len(ports) == 0 {
-		return false
-	}
-	return !slices.ContainsFunc(m.Endpoints.Elements(), types.StringValue(outcome.Ports(ports)[0]).Equal)
-}
-
 func plannedEndpoints(p *workload.Planning) types.List {
-	isEarlier := !p.IsNew() && p.State.(*model).lacksPorts(p.PriorDraft.Want.App.Ports)
-	if !p.Draft.Known("endpoint", "ports") || (isEarlier && !p.Draft.Known("image")) {
+	if !p.Draft.Known("endpoint", "ports") {
 		return types.ListUnknown(types.StringType)
 	}
-
-	a := p.Draft.Want.App
-	if isEarlier && a.Image == p.PriorDraft.Want.App.Image && slices.Equal(a.Ports, p.PriorDraft.Want.App.Ports) {
-		a.Ports = nil
-	}
-	return withPorts(endpointTexts(p.Draft.Endpoint), a.Ports)
+	return withPorts(endpointTexts(p.Draft.Endpoint), p.Draft.Want.App.Ports)
 }
 
 // claimEndpoints returns an error if another App of this configuration has a port of the App's endpoint. The server can't tell that

@@ -10,7 +10,6 @@ import (
 
 type model struct {
 	workload.Common
-	deprecatedModel
 
 	// Arguments that only the user sets.
 	Count        types.String  `tfsdk:"replicas"`
@@ -45,7 +44,6 @@ func (m *model) SetReplicas(all map[string]replica.Model) {
 	if m.Instances = types.MapUnknown(replica.Type); all != nil {
 		m.Instances = replica.Value(all)
 	}
-	m.Members = m.Instances
 }
 
 // Settle implements workload.Model.

@@ -69,11 +69,7 @@ func (r *Resource) Found(ctx context.Context, state workload.Model, d *workload.
 		m.DeploymentMode = types.StringValue(string(modeOf(now)))
 	}
 
-	ports := d.Want.App.Ports
-	if m.lacksPorts(ports) {
-		ports = nil
-	}
-	m.Endpoints = withPorts(observedEndpoints(d, now), ports)
+	m.Endpoints = withPorts(observedEndpoints(d, now), d.Want.App.Ports)
 }
 
 // optedOut reports whether the user has set deployment_mode = "standalone" on a cluster. State alone can't tell: the provider may have

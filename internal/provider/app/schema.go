@@ -120,7 +120,6 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			NestedObject:        schema.NestedAttributeObject{Attributes: replica.Attributes()},
 		},
 	})
-	addDeprecated(attributes)
 	resp.Schema = schema.Schema{
 		Version:             domain.Format,
 		MarkdownDescription: "Manages an App: a long-lived workload on Incus instances. Failed updates are rolled back.",

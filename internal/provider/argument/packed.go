@@ -133,7 +133,7 @@ func Unpack(text string, resource tftypes.Type) (map[string]tftypes.Value, error
 	if err != nil {
 		return nil, err
 	}
-	fitted, err := fit(written, resource)
+	fitted, err := fit(withCurrentNames(written), resource)
 	if err != nil {
 		return nil, err
 	}
@@ -142,6 +142,22 @@ func Unpack(text string, resource tftypes.Type) (map[string]tftypes.Value, error
 	}
 	all := map[string]tftypes.Value{}
 	return all, fitted.As(&all)
+}
+
+// withCurrentNames renames the argument per_member, under which the overrides of an App may be stored.
+func withCurrentNames(packed tftypes.Value) tftypes.Value {
+	var arguments map[string]tftypes.Value
+	if packed.As(&arguments) != nil || arguments["per_member"].Type() == nil {
+		return packed
+	}
+
+	arguments["overrides"] = arguments["per_member"]
+	delete(arguments, "per_member")
+	types := map[string]tftypes.Type{}
+	for name, value := range arguments {
+		types[name] = value.Type()
+	}
+	return tftypes.NewValue(tftypes.Object{AttributeTypes: types}, arguments)
 }
 
 // CheckPacked returns app.ErrNewerFormat if a newer provider has packed the arguments.

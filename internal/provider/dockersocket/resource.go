@@ -89,9 +89,6 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 	if onlyRepairs := status != ""; onlyRepairs { // report errors as warnings, so that they don't block other resources
 		diags = workload.PostponeErrors(diags)
 	}
-	if req.State.Raw.IsNull() && r.Connection.Known() {
-		diags.Append(outcome.Warnings(r.Noun, next.Name.ValueString(), next.installer(r.Connection.Reader).UnlistedStacks(ctx))...)
-	}
 	resp.Diagnostics.Append(diags...)
 	resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
 }

@@ -23,7 +23,6 @@ func PlanAttribute() schema.Attribute {
 			"to":       schema.StringAttribute{Computed: true, MarkdownDescription: "Version after the change. Null if unknown."},
 			"strategy": schema.StringAttribute{Computed: true, MarkdownDescription: "[Update strategy](../guides/rollout-rules.md), such as `blue-green`."},
 			"downtime": schema.StringAttribute{Computed: true, MarkdownDescription: "Expected downtime, such as `up to 5m`. Null if none."},
-			"steps":    stepsAttribute,
 			"summary":  SummaryAttribute("#2: 1.28.0 → 1.28.1 (patch), blue-green, no downtime; changed: image"),
 		},
 	}
@@ -35,14 +34,13 @@ type planModel struct {
 	To       types.String `tfsdk:"to"`
 	Strategy types.String `tfsdk:"strategy"`
 	Downtime types.String `tfsdk:"downtime"`
-	Steps    types.List   `tfsdk:"steps"`
 	Summary  types.String `tfsdk:"summary"`
 }
 
 // PlanType is the type of rollout_plan.
 var PlanType = types.ObjectType{AttrTypes: map[string]attr.Type{
 	"change": types.StringType, "from": types.StringType, "to": types.StringType, "strategy": types.StringType,
-	"downtime": types.StringType, "steps": types.ListType{ElemType: types.StringType}, "summary": types.StringType,
+	"downtime": types.StringType, "summary": types.StringType,
 }}
 
 // Plan converts p to the Terraform value of rollout_plan. Set fresh if the plan creates the workload.
@@ -53,7 +51,7 @@ func Plan(p plan.Plan, fresh bool, summary types.String) types.Object {
 	}
 	value, diags := types.ObjectValueFrom(context.Background(), PlanType.AttrTypes, planModel{
 		Change: types.StringValue(change), From: Text(p.From), To: Text(p.To),
-		Strategy: types.StringValue(strategy), Downtime: Text(p.Downtime), Steps: steps(p), Summary: summary,
+		Strategy: types.StringValue(strategy), Downtime: Text(p.Downtime), Summary: summary,
 	})
 	if diags.HasError() {
 		return types.ObjectUnknown(PlanType.AttrTypes)

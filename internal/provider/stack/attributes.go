@@ -18,7 +18,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/jobs"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
-	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
 // This file builds the Terraform values of the computed attributes services, endpoints and rollout_plan. Each service runs as one App, and Service.Observed is
@@ -145,33 +144,15 @@ func markUnreachable(services types.Map, all stack.Services) (types.Map, bool) {
 // value.
 var composeOnlyAttributes = entry{"labels": types.MapNull(types.StringType), "port": types.Int64Null()}
 
-// keepLegacyValues prevents a plan from showing an update only because the state was written by an import or by an earlier release of the provider.
-// Such a state may lack labels, port and host, or hold values that were computed differently. In these cases, the values from the state replace the
-// planned ones.
-func keepLegacyValues(planned types.Map, state *model, project *compose.Project) types.Map {
+// keepImportedNulls returns the planned services without the attributes that an import has left null, so that those alone don't cause an update.
+func keepImportedNulls(planned types.Map, state *model) types.Map {
 	if state == nil {
 		return planned
 	}
 	entries := entriesOf(planned)
 	for name, prior := range entriesOf(state.Services) {
-		s, _ := project.Service(name)
-		// FormerLabels are the labels as earlier releases computed them, with more null values. The conversion can't fail for strings.
-		formerLabels, _ := types.MapValueFrom(context.Background(), types.StringType, s.FormerLabels)
-
-		// The planned port is the lowest port that the Compose file or the image names. Keep a prior value that was computed from the Compose file alone.
-		lowestPortInFile := s.Exposed
-		if entries[name] != nil && prior["port"].Equal(portValue(lowestPortInFile)) && lowestPortInFile != 0 {
-			entries[name]["port"] = prior["port"]
-		}
-		if entries[name] != nil && prior["host"].IsNull() { // the state has no host yet
-			entries[name]["host"] = prior["host"]
-		}
-		switch {
-		case entries[name] == nil: // the service is removed
-		case prior["labels"].IsNull(): // the state has nothing from the Compose files yet, so plan labels and port as null
+		if entries[name] != nil && prior["labels"].IsNull() {
 			maps.Copy(entries[name], composeOnlyAttributes)
-		case prior["labels"].Equal(formerLabels):
-			entries[name]["labels"] = formerLabels
 		}
 	}
 	return servicesValue(entries)

@@ -137,11 +137,11 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		return
 	}
 
-	// First set the plan without the values that must not cause an update on their own: rollout_plan, and attributes that an older state lacks. They
+	// First set the plan without the values that must not cause an update on their own: rollout_plan, and attributes that an imported state lacks. They
 	// are added below if there is an update anyway.
 	next.setPlannedAttributes(change, state)
 	services := next.Services
-	next.Services = keepLegacyValues(services, state, change.Project)
+	next.Services = keepImportedNulls(services, state)
 	if state != nil {
 		next.RolloutPlan = state.RolloutPlan
 	}

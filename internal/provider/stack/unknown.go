@@ -179,7 +179,7 @@ func (p *partialPlanner) setCertainAttributes(next *model, ifChanged, ifSame tri
 	coversAllOutcomes := p.onlyVariablesUnknown(inPlaceArguments...) && !guessesMore && !mayChangeNodes
 
 	// entries and sameEntries hold the attributes of each service in the two plans. An attribute stays known only if it is certain and equal in both.
-	entries, sameEntries := entriesOf(ifChanged.planned.Services), entriesOf(keepLegacyValues(ifSame.planned.Services, p.state, ifSame.change.Project))
+	entries, sameEntries := entriesOf(ifChanged.planned.Services), entriesOf(keepImportedNulls(ifSame.planned.Services, p.state))
 	for _, s := range ifChanged.change.Project.Services {
 		for key, value := range entries[s.Name] {
 			certain := coversAllOutcomes

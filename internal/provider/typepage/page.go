@@ -67,9 +67,6 @@ func section(t renderer.Type) string {
 func writeTable(b *strings.Builder, path string, params []renderer.Param) {
 	fmt.Fprintf(b, "| key in `%s` | type | default | description |\n| --- | --- | --- | --- |\n", path)
 	for _, p := range params {
-		if p.Deprecated != "" {
-			p.Description += " **Deprecated.** " + p.Deprecated
-		}
 		fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n", p.Name, kindWord(p), defaultWord(p), strings.ReplaceAll(p.Description, "|", "\\|"))
 	}
 }

@@ -173,7 +173,7 @@ func (d *Draft) arguments(config tfsdk.Config) string {
 	}
 	for _, o := range d.Want.Overrides {
 		if renderer.HasSecret(params, o.Params) || argument.PrivateFiles(o.Files) {
-			leave = append(leave, "overrides", "per_member")
+			leave = append(leave, "overrides")
 			break
 		}
 	}

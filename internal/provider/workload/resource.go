@@ -52,7 +52,6 @@ func (r *Resource) ValidateConfig(ctx context.Context, req resource.ValidateConf
 	if resp.Diagnostics.Append(req.Config.Get(ctx, config)...); !resp.Diagnostics.HasError() {
 		d := r.kind.DraftOfConfig(ctx, config)
 		resp.Diagnostics.Append(d.Diagnostics()...)
-		resp.Diagnostics.Append(warnOfDeprecated(req.Config, d)...)
 		resp.Diagnostics.Append(warnOfIneffectiveRetry(config.Shared())...)
 		if class, known := d.Class(); known && class.AllowsRolling() && hasRunningFalse(req.Config.Raw) {
 			resp.Diagnostics.Append(outcome.RefusalAt("running", "The instances of this App form a cluster, "+

@@ -69,7 +69,7 @@ func (r *Resource) learnFromInstance(ctx context.Context, raw *incus.Instance) b
 		}
 	}
 
-	for _, folder := range []string{renderer.SecretsPath, renderer.DeprecatedSecretsPath} {
+	for _, folder := range []string{renderer.SecretsPath, format0SecretsPath} {
 		_, names, err := instances.ReadFile(ctx, raw.Name, strings.TrimSuffix(folder, "/"))
 		if err != nil {
 			return false

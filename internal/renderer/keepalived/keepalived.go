@@ -41,9 +41,9 @@ func Files(f renderer.Floating, process string) []renderer.File {
 	if strings.Contains(f.Address, ":") {
 		family = "    native_ipv6\n"
 	}
-	plain := fmt.Sprintf(config, priorityPath, servesPath, f.Interface, f.Router, family, f.Address, f.Interface, notePath)
+	content := fmt.Sprintf(config, priorityPath, servesPath, penaltyDefinitions, f.Interface, f.Router, family, f.Address, f.Interface, penaltyTracking, notePath)
 	return []renderer.File{
-		{Path: configPath, Content: withPenalty(plain), HashedAs: renderer.Digest(plain)},
+		{Path: configPath, Content: content},
 		{Path: servesPath, Mode: 0o755, Content: fmt.Sprintf(serves, process)},
 		{Path: notePath, Mode: 0o755, Content: fmt.Sprintf(note, path.Dir(statePath), statePath)},
 	}
@@ -73,7 +73,7 @@ vrrp_script serves {
     init_fail
 }
 
-vrrp_instance app {
+%svrrp_instance app {
     state BACKUP
     interface %s
     virtual_router_id %d
@@ -82,7 +82,8 @@ vrrp_instance app {
 %s    virtual_ipaddress {
         %s dev %s
     }
-    track_script {
+%s    track_script {
+        measure
         serves
     }
     notify "%s"

@@ -1,12 +1,9 @@
 package keepalived
 
 import (
-	"context"
 	"fmt"
-	"strings"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
@@ -35,8 +32,7 @@ func Measure(script string) renderer.File {
 	return renderer.File{Path: measurePath, Mode: 0o755, Content: script}
 }
 
-// The parts of keepalived's configuration that track the penalty. withPenalty inserts penaltyDefinitions before instanceLine, and replaces trackLine with
-// penaltyTracking.
+// The parts of keepalived's configuration that track the penalty.
 var (
 	penaltyDefinitions = fmt.Sprintf(`vrrp_script measure {
     script "%s"
@@ -57,33 +53,5 @@ track_file penalty {
     track_file {
         penalty
     }
-    track_script {
-        measure
 `, preemptDelay.Seconds())
 )
-
-const (
-	instanceLine = "vrrp_instance app {\n"
-	trackLine    = "    track_script {\n"
-)
-
-// withPenalty adds penalty tracking to a configuration. The hashes use the configuration without it, which is what instances from earlier releases have, so
-// those instances are not replaced.
-func withPenalty(config string) string {
-	return strings.NewReplacer(instanceLine, penaltyDefinitions+instanceLine, trackLine, penaltyTracking).Replace(config)
-}
-
-// withoutPenalty is the inverse of withPenalty.
-func withoutPenalty(config string) string {
-	return strings.NewReplacer(penaltyDefinitions, "", penaltyTracking, trackLine).Replace(config)
-}
-
-// Audit warns if an instance runs keepalived with a configuration from an earlier release, which lacks the penalty.
-func Audit(ctx context.Context, machine renderer.Machine, instance string) app.Warnings {
-	text, _, _ := machine.ReadFile(ctx, instance, configPath)
-	if !strings.Contains(text, servesPath) || strings.Contains(text, measurePath) {
-		return nil
-	}
-	return app.Warnings{app.Warningf("Floating address ignores backends", "an earlier provider has created its instances, so the floating address "+
-		"stays on a replica that reaches no backend. %s.", renderer.ReplaceAdvice)}
-}

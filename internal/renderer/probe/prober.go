@@ -85,7 +85,7 @@ func (p *Prober) Exec(ctx context.Context, t renderer.Target, probe renderer.Exe
 		return fmt.Errorf("command %q in %s: %w (checked inside the instance)", command, t.Instance, fmt.Errorf(format, args...))
 	}
 	as := probe.As
-	post := incus.ExecPost{Command: slices.Concat(as.Prefix, probe.Command), User: as.UID, Group: as.GID, Cwd: as.Dir, Environment: as.Environment}
+	post := incus.ExecPost{Command: slices.Concat(as.Prefix, probe.Command), User: as.UID, Group: as.GID, Cwd: as.Dir}
 	result, err := exec(ctx, p.Server, t.Instance, post)
 	switch {
 	case err != nil && ctx.Err() != nil:

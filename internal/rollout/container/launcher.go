@@ -130,8 +130,8 @@ func (s *Setup) launcherSettings(spec renderer.Spec) launcher.Settings {
 	// An instance with clients gets an LXC hook (natLines) that can make them wait during an update. HoldsRelays tells later applies that this launcher can
 	// also do that on ports that an Incus proxy device relays without NAT.
 	settings.HoldsRelays = s.HasClients
-	settings.DockerDNS = s.usesDockerDNS(spec)
-	settings.FormerDNS = s.formerDNS
+	// A service with its own name servers keeps them, because the launcher could forward to only one of them.
+	settings.DockerDNS = s.App.IsService() && configValue(s.Site, spec, "oci.dns.nameservers") == ""
 	settings.AwaitsDevices = slices.ContainsFunc(slices.Collect(maps.Values(spec.Devices)), isRequiredHostDevice)
 	settings.Daemon = settings.Init && c.Init && !s.App.IsService() // the program may move itself to the background
 

@@ -15,7 +15,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net/netip"
 	"path"
 	"slices"
 	"strings"
@@ -63,9 +62,8 @@ type Setup struct {
 	namedAccount   *launcher.Account // the user that the specs name; nil if they set no user, or a numeric one
 	launcherBinary string            // the launcher's executable; empty if there is none for the image's architecture
 
-	bridgesLAN      bool         // the macvlan device on the LAN becomes a bridged device, because its parent is a bridge
-	serverAddresses []string     // the server's own addresses, which a container with a macvlan device can reach only through the bridge
-	formerDNS       []netip.Addr // the name server addresses that the service's earlier instances had, which must keep working
+	bridgesLAN      bool     // the macvlan device on the LAN becomes a bridged device, because its parent is a bridge
+	serverAddresses []string // the server's own addresses, which a container with a macvlan device can reach only through the bridge
 }
 
 // Prepare reads the image and the networks that the new containers will use. It may create a temporary instance, but deletes it again. It returns nil if
@@ -85,12 +83,6 @@ func Prepare(ctx context.Context, server Incus, instances *instance.Client, inpu
 	s.networks, err = readNetworks(ctx, server, expandedDevices(inputs.Site, s.specs...))
 	if err != nil {
 		return nil, err
-	}
-	if s.usesDockerDNS(s.specs[0]) {
-		s.formerDNS, err = readFormerDNS(ctx, server, inputs.Plan.Tasks)
-		if err != nil {
-			return nil, err
-		}
 	}
 
 	s.bridgesLAN = shouldBridgeLAN(ctx, server, s.specs[0])

@@ -65,7 +65,7 @@ type PlannedChange struct {
 // Check returns the problems that would stop a change, and warnings for the user. The checks that depend on the image are in CheckInstances.
 func Check(ctx context.Context, c PlannedChange) ([]inventory.Problem, error) {
 	all := slices.Concat(c.planProblems(), c.nodeProblems(), c.balancerProblems(),
-		image.Unsupported(c.Site.Server, c.Remotes, c.Want.App, c.Plan), c.bootProblems())
+		image.Unsupported(c.Site.Server, c.Remotes, c.Want.App, c.Plan), c.bootProblems(), c.format0Problems())
 	if len(c.Want.App.Upstreams) > 0 && !c.Plan.Empty() {
 		upstreamsOfOtherApps := c.Want.Others.Uses
 		found, err := c.Upstreams.Check(ctx, c.Want.App, upstreamsOfOtherApps)
@@ -147,4 +147,16 @@ func deduplicate(all []inventory.Problem) []inventory.Problem {
 		seen[p.Err.Error()] = true
 		return repeated
 	})
+}
+
+// format0Problems refuses to continue an update that a provider with storage format 0 has left unfinished. Its snapshots aren't restore points, so
+// the old version would start on the data of the new one.
+func (c PlannedChange) format0Problems() []inventory.Problem {
+	for _, i := range c.Seen.Instances() {
+		if i.Format0 && i.Config[app.KeySuspension] != "" {
+			return []inventory.Problem{inventory.Refusal("an earlier provider has not finished the update of %s, and this provider can't roll its data back. "+
+				"Apply once with the provider that you used before, and then upgrade", i.Name)}
+		}
+	}
+	return nil
 }

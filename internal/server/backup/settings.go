@@ -28,22 +28,21 @@ const (
 // Settings is the configuration of an agent, which is stored as JSON in the tag app.KeyAgent. Its JSON names are part of app.Format, the versioned
 // format of everything that the provider stores.
 type Settings struct {
-	Format           int            `json:"format"`
-	Name             string         `json:"name"`
-	Repository       string         `json:"repository"`
-	Schedule         string         `json:"schedule"`
-	TimeZone         string         `json:"time_zone,omitempty"`
-	Keep             map[string]int `json:"keep,omitempty"` // retention policy; the key "daily" sets restic's --keep-daily, and so on
-	Project          string         `json:"project"`
-	LockProject      string         `json:"lock_project"`      // the Incus project that stores the provider's locks
-	Instance         string         `json:"instance"`          // name of the agent's instance
-	Address          string         `json:"address"`           // address at which the Incus server listens
-	Server           string         `json:"server"`            // fingerprint of the server's certificate
-	Certificate      string         `json:"certificate"`       // fingerprint of the agent's client certificate
-	ProgramDigest    string         `json:"program,omitempty"` // digest of the agent's program; empty for an agent of the earlier release b3915cf7
-	Check            Check          `json:"check,omitzero"`
-	SupportsClusters bool           `json:"clusters,omitempty"`     // backs up a database cluster from one member; an older agent would freeze all
-	UploadLimit      uint64         `json:"upload_limit,omitempty"` // in KiB per second; 0 means unlimited
+	Format        int            `json:"format"`
+	Name          string         `json:"name"`
+	Repository    string         `json:"repository"`
+	Schedule      string         `json:"schedule"`
+	TimeZone      string         `json:"time_zone,omitempty"`
+	Keep          map[string]int `json:"keep,omitempty"` // retention policy; the key "daily" sets restic's --keep-daily, and so on
+	Project       string         `json:"project"`
+	LockProject   string         `json:"lock_project"`      // the Incus project that stores the provider's locks
+	Instance      string         `json:"instance"`          // name of the agent's instance
+	Address       string         `json:"address"`           // address at which the Incus server listens
+	Server        string         `json:"server"`            // fingerprint of the server's certificate
+	Certificate   string         `json:"certificate"`       // fingerprint of the agent's client certificate
+	ProgramDigest string         `json:"program,omitempty"` // digest of the agent's program; empty for an agent of the earlier release b3915cf7
+	Check         Check          `json:"check,omitzero"`
+	UploadLimit   uint64         `json:"upload_limit,omitempty"` // in KiB per second; 0 means unlimited
 }
 
 // Check configures the periodic `restic check` of the repository.

@@ -44,7 +44,7 @@ func invalidTags(raw *incus.Instance) []app.InvalidTag {
 	return all
 }
 
-// hashPattern matches a configuration hash, such as Tags.Spec. The optional prefix is the number of a storage format.
+// hashPattern matches a configuration hash, such as Tags.Spec. Earlier releases may have stored it with the number of a format.
 var hashPattern = regexp.MustCompile(`^([0-9]+:)?[0-9a-f]{32}$`)
 
 // restoreTags finds tags that can be parsed but differ from prior, the App in Terraform's state. It reports them in Instance.Invalid and continues
@@ -112,16 +112,14 @@ func (i *Instance) restoreTags(previous app.Tags) {
 	i.Tags.Generation = previous.Generation
 
 	// Another resource may have created an instance with the same name and another App type. So restore the type only if two further tags show that
-	// this is the same instance: the configuration hash (Spec), and the number of the lock under which it was created (Term). A hash from an earlier
-	// release (Format0Hash) can't be compared, because previous may hold the same hash in the current format, so it counts as unchanged.
-	sameSpec := i.Tags.Spec == previous.Spec || strings.HasPrefix(i.Tags.Spec, app.Format0Hash)
-	if sameSpec && i.Tags.Term == previous.Term && previous.Term != 0 {
+	// this is the same instance: the configuration hash (Spec), and the number of the lock under which it was created (Term).
+	isSame := i.Tags.Spec == previous.Spec && i.Tags.Term == previous.Term
+	if isSame && previous.Term != 0 {
 		restore(app.KeyType, &i.Tags.Type, previous.Type)
 	}
 
 	// A different hash may be legitimate, so only a malformed one is restored.
 	if hashPattern.MatchString(previous.Spec) && !hashPattern.MatchString(i.Tags.Spec) {
-		i.Tags.Spec = strings.TrimPrefix(i.Tags.Spec, app.Format0Hash) // the prefix was added when the tag was parsed; report the stored value
 		restore(app.KeySpec, &i.Tags.Spec, previous.Spec)
 	}
 

@@ -42,7 +42,7 @@ func Predict(spec renderer.Spec, profiles []incus.Profile, containerImage bool) 
 	maps.DeleteFunc(devices, func(_ string, d map[string]string) bool { return d["source"] == "tmpfs-overlay:" })
 	mounts := append(requiredDisks(devices), deviceFiles(devices)...)
 
-	for _, f := range spec.NeededFiles() {
+	for _, f := range spec.AllFiles() {
 		checkOwned("the file "+f.Path, f.Path)
 		own := path.Join("/", spec.Devices[f.Volume]["path"]) // where the file's own disk is mounted; "/" for the root disk
 		// A mount hides the file if it covers the file's path, unless it is the file's own disk or lies above that disk.

@@ -82,9 +82,8 @@ func (s DesiredState) HasImage(name string) bool {
 	return name == s.App.Image || slices.Contains(s.Spellings, name)
 }
 
-// Recognize updates outdated configuration hashes on the instances in a, in memory only, so that the instances don't appear to need an update. A hash
-// is outdated if it was computed by an early release (storage format 0) or for another spelling of the image. A hash that matches neither the desired
-// nor the previous configuration is left unchanged.
+// Recognize replaces the hashes in a that were computed for another spelling of the image, in memory only, so that the instances don't appear to need
+// an update. A hash that matches neither the desired nor the previous configuration is left unchanged.
 func Recognize(a inventory.App, rendered map[string]Rendered) {
 	for key, replica := range a.Replicas {
 		want, wanted := rendered[key]
@@ -97,9 +96,6 @@ func Recognize(a inventory.App, rendered map[string]Rendered) {
 			known = append(known, want.Previous.variants[:]...) // the previous state, and its mixes with the new image or configuration
 		}
 		for _, i := range replica.Instances() {
-			for _, r := range known {
-				r.recognizeFormat0(i)
-			}
 			for _, r := range known {
 				// Try other spellings only while the instance's hash (Tags.Spec) equals none of the known hashes.
 				if !slices.ContainsFunc(known, func(r Rendered) bool { return r.Cold == i.Tags.Spec }) {

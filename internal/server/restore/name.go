@@ -59,8 +59,11 @@ const (
 )
 
 // isTemporary reports whether the named snapshot is needed only by the apply or backup that has taken it. Besides the two kinds above, that applies
-// to the snapshot for moving a volume (volume.BaseSnapshot), and to the rollback snapshots of the oldest releases (format0Prefix).
+// to the snapshot for moving a volume (volume.BaseSnapshot).
 func isTemporary(owner, name string) bool {
-	return strings.HasPrefix(name, owner+foundWord) || name == volume.BaseSnapshot || strings.HasPrefix(name, format0Prefix) ||
-		strings.HasPrefix(name, momentPrefix)
+	return strings.HasPrefix(name, owner+foundWord) || name == volume.BaseSnapshot || strings.HasPrefix(name, momentPrefix)
 }
+
+// matchesName reports whether the stored name of a snapshot corresponds to name. Earlier releases stored names that are too long for Incus 6.16 and
+// later, so the shortened form matches too.
+func matchesName(stored, name string) bool { return stored == name || shortenName(stored) == name }

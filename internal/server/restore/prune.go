@@ -2,6 +2,7 @@ package restore
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -224,4 +225,18 @@ func (s *Store) Prune(ctx context.Context, p Pruning, succeeded bool) (map[strin
 		}
 	}
 	return images, nil
+}
+
+// removeExpiry removes the expiry date from the snapshots of a restore point. Snapshots taken by earlier releases inherited one from the volume's
+// snapshots.expiry.
+func (s *Store) removeExpiry(ctx context.Context, p Point) error {
+	for _, snap := range p.snapshots {
+		if !snap.hasExpiry || snap.isOnSpare() {
+			continue
+		}
+		if err := s.Incus.UseTarget(snap.Node).KeepStoragePoolVolumeSnapshot(ctx, snap.Pool, snap.storedOn, snap.snapshotName); err != nil {
+			return fmt.Errorf("could not remove the expiry date from the snapshots of volume %s: %w", snap.storedOn, err)
+		}
+	}
+	return nil
 }

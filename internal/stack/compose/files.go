@@ -27,8 +27,7 @@ func (c *converter) readFile(local string, f renderer.File) (renderer.File, erro
 	content, err := c.read(local, MaxTotalSize)
 	info, _ := os.Stat(local) // c.read has already reported a missing file
 	const ownerMayExecute = 0o100
-	// A stack that was created before OptionsLevel doesn't use looksExecutable, because a changed mode would replace its instances.
-	isExecutable := err == nil && info != nil && (info.Mode()&ownerMayExecute != 0 || (c.levelAtLeast(OptionsLevel) && looksExecutable(runtime.GOOS, content)))
+	isExecutable := err == nil && info != nil && (info.Mode()&ownerMayExecute != 0 || looksExecutable(runtime.GOOS, content))
 	if isExecutable {
 		f.Mode = cmp.Or(f.Mode, 0o755)
 	}

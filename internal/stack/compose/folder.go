@@ -105,9 +105,6 @@ func (c *converter) readFolder(folder string, v *renderer.CommonVolume) error {
 	if !v.Modes["/"].Private() && !slices.ContainsFunc(v.Files, isContent) {
 		delete(v.Modes, "/")
 	}
-	if !c.levelAtLeast(OptionsLevel) { // the stack keeps the behaviour of the early provider releases, which copied no permissions
-		v.Modes = nil
-	}
 	return err
 }
 
@@ -122,12 +119,11 @@ func isSavedPlan(file string) bool {
 	return slices.ContainsFunc(archive.File, func(f *zip.File) bool { return f.Name == "tfplan" })
 }
 
-// readEntry adds one file, subfolder or symbolic link to the volume v. name is its path relative to folder. A stack with a compatibility level before
-// OptionsLevel gets the target of each link instead of the link.
+// readEntry adds one file, subfolder or symbolic link to the volume v. name is its path relative to folder.
 func (c *converter) readEntry(folder, name string, v *renderer.CommonVolume) error {
 	local, f := filepath.Join(folder, name), renderer.File{Path: path.Join("/", name), Secret: true} // Secret keeps the content out of hashes
 	target, err := os.Readlink(local)
-	staysLink := err == nil && name != "." && c.levelAtLeast(OptionsLevel) && !c.copiesLinkTarget(folder, name, target)
+	staysLink := err == nil && name != "." && !c.copiesLinkTarget(folder, name, target)
 	if staysLink {
 		f.Content = renderer.LinkTo(filepath.ToSlash(target))
 		v.Files, v.Modes[f.Path] = append(v.Files, f), renderer.Mode{FileMode: fs.ModeSymlink | fs.ModePerm}

@@ -60,9 +60,6 @@ func TestOnlyModesThatMatterChangeThePlan(t *testing.T) {
 	for mode, changes := range map[os.FileMode]bool{0o664: false, 0o444: false, 0o600: true, 0o640: true} {
 		equal(t, "chmod", os.Chmod(filepath.Join(in.Root, "app/data/file"), mode), nil)
 		equal(t, mode.String(), load(t, in).Digest != first, changes)
-		before := in
-		before.Level = FirstLevel
-		equal(t, "as before", load(t, before).Digest, first)
 	}
 }
 

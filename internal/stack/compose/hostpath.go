@@ -45,9 +45,8 @@ func (c *converter) addHostPath(m mount, source string) {
 		device["shift"] = "true" // map user IDs, or root in the container couldn't write
 	}
 
-	// Only the propagations (r)slave and (r)shared need a setting. OptionsLevel is the compatibility level of the release that added it. A
-	// stack from an earlier release keeps ignoring them, so that upgrading the provider replaces no instance.
-	if propagation := options.Propagation; propagation != "" && !strings.HasSuffix(propagation, "private") && c.levelAtLeast(OptionsLevel) {
+	// Only the propagations (r)slave and (r)shared need a setting.
+	if propagation := options.Propagation; propagation != "" && !strings.HasSuffix(propagation, "private") {
 		// Never use rslave: Incus 7.0.2 would then mount recursively, which makes LXC fail.
 		device["propagation"] = "slave"
 		if strings.HasSuffix(propagation, "shared") {
@@ -88,10 +87,10 @@ func isKernelPath(source string) bool {
 
 // restoreTilde returns the source of a mount as it was written, if that began with ~. Otherwise it returns source unchanged. The provider turns a path
 // with ~ into a volume. But in included and extended files, compose-go 2.16 expands ~ to the home folder of the machine that runs Terraform, and the
-// result would be mistaken for a server path. Stacks from before OptionsLevel keep that server path.
+// result would be mistaken for a server path.
 func (r *reader) restoreTilde(source string) string {
 	home, err := os.UserHomeDir()
-	if err != nil || !r.levelAtLeast(OptionsLevel) {
+	if err != nil {
 		return source
 	}
 

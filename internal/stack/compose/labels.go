@@ -96,12 +96,8 @@ func (c *converter) allLabels() map[string]string {
 
 // readLabels sets the fields that a reverse proxy needs: Labels, and Exposed, the lowest container port. A nil value in Labels means that the label
 // exists, but is withheld.
-//
-// It also sets FormerLabels, which is Labels as an earlier release computed it: that release withheld every label with a private variable. The provider
-// uses it to recognize such labels in Terraform's state, so that they alone don't cause an update.
 func (c *converter) readLabels() {
 	c.Labels = map[string]*string{}
-	c.FormerLabels = map[string]*string{}
 	private := c.privateLabels()
 	for name, value := range c.allLabels() {
 		if (c.App.Replicas > 1 || c.Deploy.Global) && perReplicaLabel.MatchString(name) {
@@ -112,18 +108,14 @@ func (c *converter) readLabels() {
 		switch label, isPrivate := private[name+"="+value]; {
 		case !isPrivate:
 			c.Labels[name] = &value
-			c.FormerLabels[name] = &value
 		case !slices.ContainsFunc(label.variables, isWithheld): // its private variables are no secrets, and only serve Traefik's routing
 			c.Labels[name] = &value
-			c.FormerLabels[label.publicName] = nil
 		default:
 			c.Labels[label.publicName] = nil
-			c.FormerLabels[label.publicName] = nil
 		}
 	}
 	if len(c.config.LabelFiles) > 0 { // label_file is not read, so one withheld label represents its content
 		c.Labels[listing.LabelFile] = nil
-		c.FormerLabels[listing.LabelFile] = nil
 	}
 
 	for _, port := range c.config.Ports {

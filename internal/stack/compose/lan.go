@@ -162,9 +162,7 @@ func (c *converter) readMAC() {
 		written = cmp.Or(written, c.config.MacAddress)
 		delete(c.Keys, "mac_address") // set again below, but only if the address takes effect
 	}
-	// Older releases ignored mac_address, and honours is false for their stacks, so that upgrading the provider replaces no instance. SwarmLevel is the
-	// compatibility level that added the key; it is named after another feature of the same release.
-	if mac := c.parseMAC(written); mac != "" && c.honours(SwarmLevel, c.config.Name, "mac_address") {
+	if mac := c.parseMAC(written); mac != "" {
 		c.NIC["hwaddr"] = mac
 		c.Keys["mac_address"] = digest(mac, c.Keys["mac_address"])
 	}

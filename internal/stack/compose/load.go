@@ -48,7 +48,6 @@ type reader struct {
 	adoptableFolders     []string            // folders that would become volumes in a new stack, where none has been copied yet
 	unprotectedDatabases []Database          // databases whose data a rollback can't restore
 	env                  Env
-	levelSettings        []Setting
 	missingFolders       map[string]error // by volume key: the error for a mounted folder that is missing and must not be created
 	// privateSubstitutions records each use of a variable that plans must not show, keyed by the text before substitution.
 	privateSubstitutions map[string][]substitution
@@ -118,7 +117,7 @@ func (r *reader) load(ctx context.Context) (*Project, error) {
 	hasNestedFiles := len(r.scannedFiles) > len(r.Files) // through include or extends
 	notes := slices.Concat(r.ignoredNotes(), r.differenceNotes(services), r.notes)
 	return &Project{
-		Services: services, Digest: projectDigest(services), Notes: notes, Folders: r.volumeFolders, Env: r.env, Settings: r.levelSettings,
+		Services: services, Digest: projectDigest(services), Notes: notes, Folders: r.volumeFolders, Env: r.env,
 		DatabaseFolders: r.databaseFolders(),
 		MissingFolders:  r.missingFolders, Overlays: r.overlayNetworks(), InactiveProfiles: r.inactiveProfiles(), DockerFolders: r.dockerFolders,
 		NestsPWD: hasNestedFiles && (r.anyFileContains("$PWD") || r.anyFileContains("${PWD")),

@@ -124,17 +124,9 @@ services:
 	}
 }
 
-func TestSettingsThatWereIgnoredChangeNothingUntilTheyAreHonoured(t *testing.T) {
+func TestMACAddressReadOnlyTmpfsAndBareVariableTakeEffect(t *testing.T) {
 	all := web("mac_address: 02:42:ac:11:00:02", "tmpfs: [/a:ro]", "env_file: [{path: raw.env, format: raw}]", "labels: [a=b]")
 	all["raw.env"], all[".env"] = "BARE\n", "BARE=1"
-	in := input(t, all)
-	now := load(t, in)
-	equal(t, "recent", now.Settings,
-		[]Setting{{"the variable BARE of web", SwarmLevel}, {"mac_address of web", SwarmLevel}, {"the read-only tmpfs of web", SwarmLevel}})
-	web := now.Services[0]
+	web := load(t, input(t, all)).Services[0]
 	equal(t, "honoured", fmt.Sprint(web.NIC, web.App.Container.Options.ReadOnlyTmpfs, web.App.Environment), "map[hwaddr:02:42:ac:11:00:02] [/a] map[BARE:1]")
-	in.Level = OptionsLevel
-	web = load(t, in).Services[0]
-	equal(t, "ignored", fmt.Sprint(web.NIC, web.App.Container.Options.ReadOnlyTmpfs, web.App.Environment), "map[] [] map[]")
-	equal(t, "keys", web.Keys["mac_address"]+web.Keys["labels"], "")
 }

@@ -82,7 +82,6 @@ func (c *converter) readMounts() {
 			c.addSocket(m.composeKey, written, path.Clean(written))
 		case isServerPath && needsDockerDaemon(m.Source):
 			c.rejectIgnorable(m.composeKey, written, "it mounts "+m.Source+", which Incus doesn't have")
-		case isTimeZone(m.Target) && !c.honours(ZoneLevel, c.config.Name, "the mount at "+m.Target):
 		case isTimeZone(m.Target) && isServerPath:
 			c.addTimeZone(m)
 		case m.Type == types.VolumeTypeTmpfs:
@@ -264,13 +263,8 @@ func (c *converter) addTmpfs(key string, t renderer.Tmpfs) {
 }
 
 // makeTmpfsReadOnly tells the launcher, the provider's entry point in the container, to make a tmpfs read-only, which Incus 7.0 can't do itself.
-//
-// Early releases ignored this setting. Their stacks go on ignoring it until an update replaces a service anyway, so that upgrading the provider
-// replaces no instance. SwarmLevel is the compatibility level that introduced the setting, together with the unrelated keys of Docker Swarm.
 func (c *converter) makeTmpfsReadOnly(t renderer.Tmpfs) {
-	if c.honours(SwarmLevel, c.config.Name, "the read-only tmpfs") {
-		c.App.Container.Options.ReadOnlyTmpfs = append(c.App.Container.Options.ReadOnlyTmpfs, resolveVarRun(t.Path))
-	}
+	c.App.Container.Options.ReadOnlyTmpfs = append(c.App.Container.Options.ReadOnlyTmpfs, resolveVarRun(t.Path))
 }
 
 // canonicalPath returns a mount's target with /var/run changed to /run, which is the form used in the hashes that detect changes. A few images don't

@@ -103,7 +103,7 @@ func (r *reader) containerNames(s Service, byName map[string]Service) (names []s
 	if s.App.Replicas == 1 && !s.Deploy.Global && config.ContainerName == "" { // with several replicas, that name would be an instance's own
 		names = append(names, strings.ToLower(r.Name+"-"+s.Name+"-1"))
 	}
-	if r.isForSwarm() && r.levelAtLeast(SwarmLevel) { // the names that Swarm adds, unless the stack follows a release without them
+	if r.isForSwarm() { // the names that Swarm adds
 		names = append(names, strings.ToLower("tasks."+s.Name), strings.ToLower(r.Name+"_"+s.Name), strings.ToLower("tasks."+r.Name+"_"+s.Name))
 	}
 	for network := range config.Networks {
@@ -143,8 +143,7 @@ func (c *converter) readResolver() {
 		}
 	}
 
-	// Releases before OptionsLevel didn't have separate networks, so a shared network doesn't count for a stack that still follows one of them.
-	needsStackDNS := len(c.project.Services) > 1 || (c.levelAtLeast(OptionsLevel) && slices.ContainsFunc(c.networksOf(config.Name), c.isSharedNetwork))
+	needsStackDNS := len(c.project.Services) > 1 || slices.ContainsFunc(c.networksOf(config.Name), c.isSharedNetwork)
 	for key, values := range map[string][]string{"oci.dns.nameservers": config.DNS, "oci.dns.search": config.DNSSearch} {
 		if len(values) > 0 && !needsStackDNS {
 			c.App.Config[key] = strings.Join(values, ",")

@@ -102,30 +102,3 @@ func (c *converter) convertHooks(key string, written []types.ServiceHook) (all [
 	}
 	return all
 }
-
-// WithoutOptions returns a copy of the project as the releases before the launcher (FirstLevel) read it. With it, a stack that such a release has
-// created can keep its instances. waiting lists the settings that the copy lacks and that therefore have no effect yet, such as "cap_drop of web".
-func (p *Project) WithoutOptions() (former *Project, waiting []string) {
-	former = new(*p)
-	former.Services = nil
-	for _, s := range p.Services {
-		s.Keys = maps.Clone(s.Keys)
-		for _, key := range optionKeys {
-			if s.Keys[key] != "" && !slices.Contains([]string{"cap_add", "stdin_open", "tty"}, key) { // services work the same without these
-				waiting = append(waiting, key+" of "+s.Name)
-			}
-			delete(s.Keys, key)
-		}
-		if s.App.Container.Options.RestartOnFailure {
-			waiting = append(waiting, "restart of "+s.Name)
-		}
-		if hadOwnNetworks := s.clearSegment(); hadOwnNetworks { // those releases put all services on one bridge
-			waiting = append(waiting, "networks of "+s.Name)
-		}
-		// Keep Docker's socket. Earlier releases rejected that mount, so it can't change an existing instance.
-		s.App.Container.Options = launcher.Options{Docker: s.App.Container.Options.Docker}
-		former.Services = append(former.Services, s)
-	}
-	former.Digest = projectDigest(former.Services)
-	return former, waiting
-}

@@ -8,7 +8,6 @@
 // Some terms recur. "The server" is the Incus host. "Overrides" are the stack's per-service arguments in Terraform. "The launcher" is the provider's
 // program that starts a service's main process inside its container. Commit hashes such as 4a513180 identify earlier releases of the provider.
 //
-// A stack's "level" (see [Level]) is the release whose reading of Compose files it still follows, so that upgrading the provider replaces no instance.
 // A "volume key" is the part of an Incus volume's name that follows the name of the stack.
 package compose
 
@@ -70,10 +69,8 @@ type Input struct {
 	DockerSocket string
 	// SharesSecretLabels allows clients of the Incus project's Docker sockets to read labels that contain secrets.
 	SharesSecretLabels bool
-	// Level is the compatibility level at which the files are read. Zero means Latest.
-	Level Level
-	// PWDOfFile expands ${PWD} in an included or extended file to the folder of that file, as release 27526c9d did. It is separate from Level, which
-	// rises when the stack is updated. An old stack must keep PWDOfFile for good, or its mounts would point to other folders and so lose their data.
+	// PWDOfFile expands ${PWD} in an included or extended file to the folder of that file, as release 27526c9d did.
+	// A stack that depends on that must keep it for good, or its mounts would point to other folders and so lose their data.
 	PWDOfFile bool
 }
 
@@ -111,8 +108,6 @@ type Project struct {
 	InactiveProfiles []string // profiles of the services that no active profile enables
 	Guesses          Guesses
 	NestsPWD         bool // the project uses $PWD and includes or extends files, so Input.PWDOfFile may matter
-	// Settings lists the settings in the files that earlier releases ignored.
-	Settings []Setting
 	// MissingFolders holds, by volume key, an error for each mounted folder that is missing and must not be created. The caller reports the error only if the
 	// volume doesn't exist either.
 	MissingFolders map[string]error
@@ -183,10 +178,8 @@ type Service struct {
 	NIC         map[string]string // additional Incus options for the device on the stack's network
 	// Labels holds the labels as a plan may show them, and is not part of any hash. If a label uses a secret or a variable from an env file, its
 	// value is nil and such variables in its name are left unexpanded. The exception is a Traefik label that uses the variable only for routing.
-	Labels map[string]*string
-	// FormerLabels is Labels as release 27526c9d computed it, without the exception for routing.
-	FormerLabels map[string]*string
-	Exposed      int // lowest container port in expose and ports, or 0 if there is none
+	Labels  map[string]*string
+	Exposed int // lowest container port in expose and ports, or 0 if there is none
 	// Undecided is set if the service may change because of a variable that is unknown at plan time; see Input.UnknownNames.
 	Undecided bool
 

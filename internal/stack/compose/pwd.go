@@ -20,10 +20,7 @@ func unmarkPWD(text string) string { return strings.ReplaceAll(text, pwdMark, ".
 
 // shellVariables returns the variables that Compose would inherit from a shell, which is only PWD.
 func (r *reader) shellVariables() types.Mapping {
-	switch {
-	case !r.levelAtLeast(OptionsLevel): // the stack's first release didn't set PWD
-		return nil
-	case r.PWDOfFile: // the stack keeps an earlier meaning: in an included or extended file, "." is that file's own folder
+	if r.PWDOfFile { // in an included or extended file, "." is that file's own folder
 		return types.Mapping{"PWD": "."}
 	}
 	return types.Mapping{"PWD": pwdMark}

@@ -63,7 +63,7 @@ func (c *converter) defaultPolicy() string {
 	switch {
 	case c.Heals:
 		return "always"
-	case c.Ends == "" && c.isForSwarm() && c.honours(RestartsLevel, c.config.Name, "Swarm's restart"):
+	case c.Ends == "" && c.isForSwarm():
 		return "on-failure"
 	}
 	return "no"
@@ -93,5 +93,5 @@ func (c *converter) restartsWhenUnhealthy(never bool) bool {
 		c.noteIgnored("the label autoheal", obstacle)
 		return false
 	}
-	return c.honours(RestartsLevel, name, "the label autoheal") // false for a stack from before the label had an effect
+	return true
 }

@@ -193,8 +193,7 @@ func (r *reader) assignSegments(services []Service) {
 		for _, s := range b.services {
 			segment := Segment{Index: index, Gateway: b.gateway, Networks: map[string][]string{}, Internal: r.allInternal(b.networks)}
 			segment.Plain = r.allUnencrypted(b.networks)
-			// honours is false for a stack from a release that ignored this option. SwarmLevel is the compatibility level that added it.
-			if segment.Plain && r.honours(SwarmLevel, s.Name, "the network without encryption") {
+			if segment.Plain {
 				s.Keys["encrypted"] = digest(false)
 			}
 
@@ -227,13 +226,4 @@ func (r *reader) assignSegments(services []Service) {
 			}
 		}
 	}
-}
-
-// clearSegment puts the service on the default bridge. It is for the stacks of the old release 4a513180, which had only that bridge, so that upgrading
-// the provider doesn't change their network. It reports whether the service would otherwise have had a custom layout.
-func (s *Service) clearSegment() bool {
-	changed := s.Keys[segmentKey] != ""
-	delete(s.Keys, segmentKey)
-	s.Segment, s.Containers = Segment{}, nil // additional host names would make Incus reconfigure the bridge
-	return changed
 }

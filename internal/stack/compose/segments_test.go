@@ -20,8 +20,6 @@ func TestOnlyServiceAsksItsBridgeOnASharedNetwork(t *testing.T) {
 	p := load(t, in)
 	equal(t, "name server", p.Services[0].App.Config["oci.dns.nameservers"], "")
 	equal(t, "name server behind the launcher", p.Services[0].App.Container.Options.Resolver.Servers, []string{"192.0.2.53"})
-	in.Level = FirstLevel
-	equal(t, "name server as before", load(t, in).Services[0].App.Config["oci.dns.nameservers"], "192.0.2.53")
 }
 
 func TestThePlanConnectsAServiceInHostModeAndItsProxy(t *testing.T) {

@@ -60,8 +60,6 @@ func (r *reader) convert(config types.ServiceConfig) (Service, []error) {
 	}}}
 	c.Sources = map[string]string{}
 
-	// A stack is read at a compatibility level, so that it keeps ignoring the keys that only a later release of the provider has started to honour.
-	c.dropKeysAboveLevel()
 	// c.Keys gets a digest of each key that takes effect, by which a plan detects and names the changes.
 	for key, value := range c.rawKeys {
 		if TreatmentOf(key) == Honoured && !slices.Contains(keysWithoutDigest, key) {

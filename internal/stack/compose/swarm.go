@@ -56,13 +56,10 @@ func (r *reader) allUnencrypted(keys []string) bool {
 	})
 }
 
-// readDeploy converts the key deploy, except for resources, restart_policy and labels, which are read elsewhere. Here and below, c.honours(SwarmLevel, …)
-// returns true, unless the stack still follows a release from before the support for Swarm's settings. Its other arguments name the setting for the plan.
+// readDeploy converts the key deploy, except for resources, restart_policy and labels, which are read elsewhere.
 func (c *converter) readDeploy() {
 	name := c.config.Name
-	if c.App.Replicas > 1 {
-		c.Deploy.Pooled = c.honours(SwarmLevel, name, "the name for all replicas")
-	}
+	c.Deploy.Pooled = c.App.Replicas > 1
 
 	d := c.config.Deploy
 	if d == nil {
@@ -76,7 +73,7 @@ func (c *converter) readDeploy() {
 		if c.App.Replicas > 1 || c.config.ContainerName != "" {
 			c.reject("deploy", "mode is global, so it can have neither replicas nor container_name")
 		}
-		c.Deploy.Global = c.honours(SwarmLevel, name, "deploy.mode")
+		c.Deploy.Global = true
 	default:
 		c.noteIgnored("deploy.mode", "a job is a service that another one awaits with service_completed_successfully")
 	}
@@ -123,7 +120,7 @@ func (c *converter) readUpdateConfig(u types.UpdateConfig, written any) {
 		c.noteIgnored("deploy.update_config.failure_action", "a failure always rolls back")
 	}
 
-	c.Deploy.StartsFirst = c.honours(SwarmLevel, c.config.Name, "deploy.update_config")
+	c.Deploy.StartsFirst = true
 	c.Deploy.Pause = min(time.Duration(max(u.Delay, u.Monitor)), time.Hour)
 	c.Deploy.Parallelism = 1
 	if u.Parallelism != nil { // 0 means all
@@ -134,7 +131,7 @@ func (c *converter) readUpdateConfig(u types.UpdateConfig, written any) {
 // readTemplates enables the expansion of Swarm templates such as {{.Node.Hostname}} in environment variables. It must run after readEnvironment.
 func (c *converter) readTemplates() {
 	if c.isForSwarm() && slices.ContainsFunc(slices.Collect(maps.Values(c.App.Environment)), app.HasTemplate) {
-		c.App.Container.Options.Templates = c.honours(SwarmLevel, c.config.Name, "the templates")
+		c.App.Container.Options.Templates = true
 	}
 }
 

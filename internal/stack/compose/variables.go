@@ -173,10 +173,8 @@ func (r *reader) environment(config types.ServiceConfig) (map[string]string, err
 		}
 		r.overrideEnv(absPath(r.projectFolder, file.Path), read)
 		maps.Copy(all, read)
-		// A stack that was created at an older compatibility level ignores names without a value. Support for them came with the keys of Docker Swarm,
-		// after which that level is named.
 		for _, name := range r.bareNames(file) {
-			if text, set := lookUp(name); set && r.honours(SwarmLevel, config.Name, "the variable "+name) {
+			if text, set := lookUp(name); set {
 				all[name] = text
 			}
 		}

@@ -37,11 +37,10 @@ func (r *reader) isWritableFile(name string) bool {
 // addMountedFile mounts a single local file, either as a copy or from its own volume. name is its path relative to the Compose file, and local is its
 // absolute path.
 func (c *converter) addMountedFile(m mount, name, local string, mode renderer.Mode) {
-	// Stacks from before OptionsLevel always get copies.
-	isPlainCopy := !c.levelAtLeast(OptionsLevel) || c.App.Replicas > 1 || !c.isWritableFile(name)
+	isPlainCopy := c.App.Replicas > 1 || !c.isWritableFile(name)
 	if isPlainCopy {
 		f := renderer.File{Path: m.Target, ForUser: !m.ReadOnly, ReadOnly: m.ReadOnly} // ForUser: the service's user owns the copy
-		if mode.Private() && c.levelAtLeast(OptionsLevel) {                            // other users may not read the local file
+		if mode.Private() {                                                            // other users may not read the local file
 			f.Mode = int(mode.Perm())
 			f.ForUser = true
 			if c.config.User == "" { // keep the local owner, as for the files of a mounted folder

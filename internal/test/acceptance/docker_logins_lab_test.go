@@ -13,7 +13,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/docker"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/load"
-	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/terraform"
 )
 
 // gateFile defines a login for the routes of other services, with its hash from .env.
@@ -162,34 +161,6 @@ func TestOfficialDockerSocketServesNoRouteWithoutItsLogin(t *testing.T) {
 		if strings.Contains(text, "IgXLP6ew") {
 			t.Error("a plan or the state has the hash")
 		}
-	}
-	run.destroy()
-}
-
-func TestOfficialUpgradeWithAHiddenService(t *testing.T) {
-	s := privateStage(t)
-	built, err := terraform.Earlier(t.Context(), "../../..", "bb7b1b59")
-	if err != nil {
-		t.Fatal(err)
-	}
-	run := s.cli()
-	earlier := &cli{t: t, w: built.In(run.w.Dir)}
-	run.file("gate/compose.yaml", gateFile)
-	run.file("gate/.env", "USERS='test:"+usersHash+"'")
-	config := func(more ...string) string {
-		return s.provider() + socketResource + stack("gate", append(more, "variables = { TAG = 2 }")...)
-	}
-	earlier.apply(strings.Replace(config(), "TAG = 2", "TAG = 1", 1))
-
-	out := run.applies(config())
-	t.Log(essentials(out))
-	says(t, out, listing.HiddenTitle, "paths may be open", listing.ShareLine)
-	user := s.shellIn(run)
-	user.types(0, "homelabops status", "PROBLEM", "paths may be open: service gate of stack gate")
-
-	run.apply(config(listing.ShareLine))
-	if out := run.planned() + user.types(0, "homelabops status"); strings.Contains(out, "paths may be open") {
-		t.Errorf("the advice has not helped:\n%s", out)
 	}
 	run.destroy()
 }

@@ -226,7 +226,7 @@ func (s *scene) checkIdentity(version string, generation int, nodes ...string) {
 		want := strings.Join([]string{
 			version, "AGENT_INSTANCE_NAME=" + instance, "AGENT_NODE_NAME=" + node, "HOMELABOPS_APP=agent",
 			fmt.Sprintf("HOMELABOPS_GENERATION=%d", generation), "HOMELABOPS_INSTANCE=" + instance,
-			"HOMELABOPS_MEMBER=" + node, "HOMELABOPS_NODE=" + node, "HOMELABOPS_REPLICA=" + node,
+			"HOMELABOPS_NODE=" + node, "HOMELABOPS_REPLICA=" + node,
 		}, "\n")
 		if strings.TrimSpace(got) != want {
 			s.t.Errorf("the environment of %s is\n%s\nwant\n%s", instance, got, want)

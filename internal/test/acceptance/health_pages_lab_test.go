@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/recording"
 )
 
 // behindNginx has an application whose only page comes from the web server in front of it. Release 3 damages its data, and keeps running.
@@ -97,7 +99,7 @@ func selfSigned(t *testing.T) string {
 
 func TestOfficialPagesJudgeAnUpdate(t *testing.T) {
 	const brokenFront = "its page / on port 8444 answers 500"
-	u := newUpgrade(newStage(t), "27526c9d") // the last release without the page check
+	u := newUpgrade(newStage(t), recording.Latest)
 	run := u.now
 	run.file("site/compose.yaml", behindNginx)
 	run.file("site/pem", selfSigned(t))

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
-	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/terraform"
 )
 
 // flushScene is a server whose firewall gets flushed.
@@ -106,26 +105,4 @@ func (s flushScene) outlivesFlushes() {
 	s.shell(s.reload)
 	run.destroy()
 	restoreOwnBridge("network unset " + s.Network() + " ipv4.firewall")
-}
-
-// No instance of bb7b1b59 lists the rules, so only the error of Incus tells of a flush.
-func TestOfficialUpgradeAndDestroyAfterAFlush(t *testing.T) {
-	s := newStageOn(t, lab.Attach(t))
-	built, err := terraform.Earlier(t.Context(), "../../..", "bb7b1b59")
-	if err != nil {
-		t.Fatal(err)
-	}
-	run := s.cli()
-	for name, port := range map[string]int{"shop": 39301, "blog": 39302, "wiki": 39303} {
-		run.file(name+"/compose.yaml", fmt.Sprintf(`services: {%s: {image: "example/service:1", restart: always, ports: ["%d:8080"], networks: [edge]}}
-networks: {edge: {external: true}}`, name, port))
-	}
-	(&cli{t: t, w: built.In(run.w.Dir)}).apply(s.provider() + stack("shop") + stack("blog") + stack("wiki"))
-
-	changeServer(t, "nft flush ruleset", "true")
-	run.apply(s.provider() + stack("shop") + stack("blog"))
-	mustShell(t, "nft flush ruleset")
-	run.destroy()
-	s.onServer("network", "set", s.Network(), "ipv4.firewall=true")
-	s.onServer("network", "unset", s.Network(), "ipv4.firewall")
 }

@@ -291,7 +291,7 @@ func TestLabSecretsAreOnlyInTheirFiles(t *testing.T) {
 	c.apply("the upgrade")
 
 	secret := func(name, canary string) map[string][]string {
-		return map[string][]string{"/etc/homelab-ops/secrets/" + name: {canary}, "/etc/homelabops/secrets/" + name: {canary}}
+		return map[string][]string{"/etc/homelab-ops/secrets/" + name: {canary}}
 	}
 	c.instanceFiles("web-0-g1", secret("token", "next"))
 	c.instanceFiles("web-1-g1", secret("token", "own"))

@@ -13,7 +13,6 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/load"
-	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/terraform"
 )
 
 // needyService is healthy only if it reaches a port of the server. Release 3 passes that check, and ends during its health gate.
@@ -122,62 +121,6 @@ func TestOfficialUpdatesReachTheirClosedPorts(t *testing.T) {
 	h.run.apply("")
 
 	h.run.destroy()
-}
-
-// storingProxy copies its name server into its volume at its first start, as the images of linuxserver.io do.
-const storingProxy = `volumes: {data: }
-networks: {default: , second: }
-services:
-  proxy:
-    image: "example/service:${TAG}"
-    restart: always
-    entrypoint: [sh, -c, "[ -e /cache/dns ] || awk '/^nameserver/ { print $$2; exit }' /etc/resolv.conf >/cache/dns; exec service"]
-    healthcheck: {test: "[ ! -e /cache/needs ] || timeout 2 wget -q -O - http://${SERVER}:39796/release", interval: 2s}
-    environment: {STANDIN_FAILS: 1}
-    ports: ["39796:8080"]
-    volumes: [data:/cache]
-    networks: %s
-  site: {image: "example/service:1", restart: always}
-`
-
-// The instances of bb7b1b59 have the bridge as their name server, and can't reach a closed port.
-func TestOfficialUpgradeWithAStoredNameServer(t *testing.T) {
-	s := newStage(t)
-	built, err := terraform.Earlier(t.Context(), "../../..", "bb7b1b59")
-	if err != nil {
-		t.Fatal(err)
-	}
-	run := s.cli()
-	config := func(tag int) string {
-		return s.provider() + stack("swag", fmt.Sprintf("variables = { TAG = %d, SERVER = %q }", tag, s.gateway()))
-	}
-	const resolves = "nslookup -type=a site. $(cat /cache/dns) >/dev/null && echo resolves"
-
-	run.file("swag/compose.yaml", fmt.Sprintf(storingProxy, "[default]"))
-	(&cli{t: t, w: built.In(run.w.Dir)}).apply(config(1))
-	s.inside("swag-proxy", "touch /cache/needs") // that release can't create a service which needs its own port
-	started := s.startOf("swag-proxy")
-	says(t, run.applies(config(1)), "No changes")
-	if !s.startOf("swag-proxy").Equal(started) {
-		t.Error("the upgrade has restarted the proxy")
-	}
-
-	t.Log("a rollback opens the port of the old version")
-	run.rollsBack(config(3), "the migration failed")
-
-	t.Log("the stored address answers on other bridges")
-	for tag, networks := range []string{"[default, second]", "[default]"} {
-		run.file("swag/compose.yaml", fmt.Sprintf(storingProxy, networks))
-		run.apply(config(tag + 1))
-		s.prints("swag-proxy", "grep ^nameserver /etc/resolv.conf; grep -c 127.0.0.11 /cache/dns; "+resolves, "nameserver 127.0.0.11\n0\nresolves")
-	}
-
-	t.Log("so does the address in a restored file of linuxserver.io")
-	s.inside("swag-proxy", `echo 172.16.251.1 >/cache/dns; mkdir -p /config/nginx; `+
-		`printf '# This file is auto-generated only on first start.\n\nresolver  172.16.251.1 valid=30s;\n' >/config/nginx/resolver.conf`)
-	s.incus("restart", "swag-proxy")
-	s.eventually("swag-proxy", resolves+" || true", func(got string) bool { return strings.Contains(got, "resolves") })
-	run.destroy()
 }
 
 // slowAnswer stops listening at its signal, and then finishes a request that takes 15 seconds.

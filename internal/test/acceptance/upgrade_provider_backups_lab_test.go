@@ -14,7 +14,6 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/recording"
 )
 
@@ -25,12 +24,8 @@ var backedUpRows = map[string]string{
 
 func TestOfficialUpgradeWithBackups(t *testing.T) {
 	t.Parallel()
-	for _, release := range sample.Of(t, 1, recording.WithBackups) {
-		t.Run(release, func(t *testing.T) {
-			t.Run("running", func(t *testing.T) { newStackUpgrade(t, release).returnToEarlierBackup() })
-			t.Run("lost", func(t *testing.T) { newStackUpgrade(t, release).recoverFromRecording() })
-		})
-	}
+	t.Run("running", func(t *testing.T) { newStackUpgrade(t, recording.Latest).returnToEarlierBackup() })
+	t.Run("lost", func(t *testing.T) { newStackUpgrade(t, recording.Latest).recoverFromRecording() })
 }
 
 // returnToEarlierBackup lets an earlier provider import data, join stacks with networks, and back up. The present provider must replace the
@@ -98,12 +93,6 @@ func (u *upgrade) recoverFromRecording() {
 // Unless the upgrade keepsInstances, it only has to succeed.
 func (u *upgrade) checkOnlyAgentsAndLinksAreReplaced(resources ...string) {
 	u.t.Helper()
-	if !u.keepsInstances() {
-		u.now.apply("")
-		u.now.settled()
-		return
-	}
-
 	before := u.processes()
 	if changes := u.plannedChanges(); !slices.Equal(changes, resources) {
 		u.t.Errorf("the upgrade of the provider changes %q, want %q", changes, resources)

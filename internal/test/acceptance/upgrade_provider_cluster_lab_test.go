@@ -15,14 +15,10 @@ import (
 
 func TestOfficialUpgradeOnACluster(t *testing.T) {
 	t.Parallel()
-	for _, release := range sample.Of(t, 1, recording.WithClusters) {
-		t.Run(release, func(t *testing.T) {
-			sample.One(t, map[string]func(*testing.T){ // the tests in memory replay both
-				"replicas":  func(t *testing.T) { newClusterUpgrade(t, release).rollReplicas() },
-				"abandoned": func(t *testing.T) { newClusterUpgrade(t, release).retireAbandonedCopy() },
-			})
-		})
-	}
+	sample.One(t, map[string]func(*testing.T){ // the tests in memory replay both
+		"replicas":  func(t *testing.T) { newClusterUpgrade(t, recording.Latest).rollReplicas() },
+		"abandoned": func(t *testing.T) { newClusterUpgrade(t, recording.Latest).retireAbandonedCopy() },
+	})
 }
 
 // newClusterUpgrade is newStackUpgrade on a private cluster.

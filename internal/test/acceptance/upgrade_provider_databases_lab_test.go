@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/recording"
 )
 
@@ -17,12 +16,8 @@ const repositoryOfCluster = "repository-cluster"
 
 func TestOfficialUpgradeWithTheBackupOfACluster(t *testing.T) {
 	t.Parallel()
-	for _, release := range sample.Of(t, 1, recording.WithClusterBackups) {
-		t.Run(release, func(t *testing.T) {
-			t.Run("running", func(t *testing.T) { newStackUpgrade(t, release).undoReturnOfCluster() })
-			t.Run("lost", func(t *testing.T) { newStackUpgrade(t, release).recoverClusterFromRecording() })
-		})
-	}
+	t.Run("running", func(t *testing.T) { newStackUpgrade(t, recording.Latest).undoReturnOfCluster() })
+	t.Run("lost", func(t *testing.T) { newStackUpgrade(t, recording.Latest).recoverClusterFromRecording() })
 }
 
 // undoReturnOfCluster lets an earlier provider back up etcd, and return to that backup. The present provider must undo the return with the restore

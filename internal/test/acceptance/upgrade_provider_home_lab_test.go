@@ -13,7 +13,6 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
-	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/recording"
 )
 
@@ -24,12 +23,8 @@ const (
 
 func TestOfficialUpgradeWithLogsAndFolders(t *testing.T) {
 	t.Parallel()
-	for _, release := range sample.Of(t, 1, recording.WithLogs) {
-		t.Run(release, func(t *testing.T) {
-			t.Run("running", func(t *testing.T) { newStackUpgrade(t, release).continueAtHome() })
-			t.Run("lost", func(t *testing.T) { newStackUpgrade(t, release).recoverFolderFromRecording() })
-		})
-	}
+	t.Run("running", func(t *testing.T) { newStackUpgrade(t, recording.Latest).continueAtHome() })
+	t.Run("lost", func(t *testing.T) { newStackUpgrade(t, recording.Latest).recoverFolderFromRecording() })
 }
 
 // emptyFolder creates a folder of the server for the time of the test.
@@ -96,9 +91,7 @@ func (u *upgrade) recoverFolderFromRecording() {
 
 func TestOfficialUpgradeWithAMonitorAndAHub(t *testing.T) {
 	t.Parallel()
-	for _, release := range sample.Of(t, 1, recording.WithMonitors) {
-		t.Run(release, func(t *testing.T) { newStackUpgrade(t, release).continueWatching() })
-	}
+	newStackUpgrade(t, recording.Latest).continueWatching()
 }
 
 // continueWatching lets an earlier provider adopt a folder, join stacks with a hub, stop a service, and install a monitor. The present provider

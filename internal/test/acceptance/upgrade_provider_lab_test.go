@@ -95,16 +95,21 @@ func (u *upgrade) lostRows(name string) int {
 	return rowsEach - count
 }
 
-// withProvider adds the provider block, with the name that the release has for lock_timeout.
+// withProvider adds the provider block.
 func (u *upgrade) withProvider(socket, config string) string {
-	wait := "lock_timeout"
-	if u.release == "f085d6d" {
-		wait = "lease_wait"
-	}
-	return strings.NewReplacer(u.Socket(), socket, "  project = ", "  "+wait+" = \"0s\"\n  project = ").Replace(u.provider()) + config
+	return strings.NewReplacer(u.Socket(), socket, "  project = ", "  lock_timeout = \"0s\"\n  project = ").Replace(u.provider()) + config
 }
 
 var imageInConfig = regexp.MustCompile(`"((?:web|notes|agent|alloy-standin|nginx|caddy|haproxy|prometheus|etcd|postgres|galera|k8s-\w+)/[^/"]+)"`)
+
+// withCurrentNames renames what a configuration of f085d6d has to, according to the upgrade guide.
+var withCurrentNames = strings.NewReplacer(
+	"per_member", "overrides", ".members", ".instances", ".lease", ".lock", "rollout_plan.steps", "rollout_plan.strategy",
+	"    config_path = \"/etc/haproxy/haproxy.cfg\"\n", "",
+)
+
+// replacedByAnUpgrade lists the Apps of the latest release whose replacement the changelog announces.
+var replacedByAnUpgrade = []string{"galera", "prometheus", "vrrp"}
 
 // upgradeSteps makes the edits that the upgrade guide asks for before the instance nas and the App journal can get a new image.
 var upgradeSteps = strings.NewReplacer(
@@ -112,11 +117,11 @@ var upgradeSteps = strings.NewReplacer(
 	"app = homelabops_app.db.name", "app = homelabops_app.db.name, restore = false",
 )
 
-// TestLabUpgradeFromEarlierReleases deploys each App type with an earlier provider. The present provider must plan no change, and then update
+// TestLabUpgradeFromEarlierReleases deploys each App type with an earlier provider. The present provider must keep their data, and then update
 // and destroy them.
 func TestLabUpgradeFromEarlierReleases(t *testing.T) {
 	t.Parallel()
-	for _, release := range sample.Of(t, 1, recording.Releases) { // the tests in memory replay all of them
+	for _, release := range sample.Of(t, 1, recording.OnIncus) {
 		t.Run(release, func(t *testing.T) {
 			v := newVRRPStage(t, "web/1.1.0", "notes/1.1.0")
 			u := newUpgrade(v.stage, release)
@@ -131,7 +136,7 @@ func TestLabUpgradeFromEarlierReleases(t *testing.T) {
 			}
 			variables := fmt.Sprintf("listen = %q\nvrrp_network = %q\nvrrp_address = %q\n", u.listen, v.network, v.address)
 			u.must(u.now.w.Write("terraform.tfvars", variables))
-			u.earlier.write(u.withProvider(u.Socket(), config))
+			u.earlier.write(u.provider() + config) // f085d6d lacks lock_timeout
 			out, err := u.earlier.w.Apply(t.Context())
 			if strings.Contains(out.Text, "forkfile.sock") { // Incus 6.0.4 can lose its helper for files, and f085d6d then asks for another apply
 				out, err = u.earlier.w.Apply(t.Context())
@@ -144,11 +149,8 @@ func TestLabUpgradeFromEarlierReleases(t *testing.T) {
 			}
 			u.record("deployed")
 
-			u.plans("-refresh=false")
-			if text := u.plans(); strings.Contains(text, "eprecated") != (release == "f085d6d") {
-				t.Errorf("only a configuration of f085d6d must get deprecation warnings:\n%s", text)
-			}
-			u.now.apply("")
+			config = withCurrentNames.Replace(config)
+			u.now.apply(u.withProvider(u.Socket(), config))
 			// An update in place converts the tags of every App.
 			described := regexp.MustCompile(`(?m)^resource .*{$`).ReplaceAllString(config, "$0\n  description = \"upgraded\"")
 			u.now.apply(u.withProvider(u.Socket(), described))
@@ -162,7 +164,7 @@ func TestLabUpgradeFromEarlierReleases(t *testing.T) {
 				}
 				kind := u.serving(name).Config["user.homelab-ops.type"]
 				t.Logf("| %s | %s (%s) | %d of %d replaced | %s rows lost |", release, kind, name, replaced, len(before[name]), rows)
-				if (replaced > 0 && u.keepsInstances()) || (rows != "-" && rows != "0") {
+				if (replaced > 0 && u.keepsInstances() && !slices.Contains(replacedByAnUpgrade, name)) || (rows != "-" && rows != "0") {
 					t.Errorf("%s: %d instances were replaced, and %s rows lost", name, replaced, rows)
 				}
 			}
@@ -194,10 +196,8 @@ func (u *upgrade) checkUpdated(withData []string) {
 	if text, _ := io.ReadAll(response.Body); !strings.Contains(string(text), "1.1.0") {
 		u.t.Errorf("the proxy must serve the new version, but answers %q", text)
 	}
-	for _, folder := range []string{"/etc/homelabops/secrets/", "/etc/homelab-ops/secrets/"} {
-		u.must(u.holds("notes", folder+"token", "not-a-real-secret"))
-	}
-	if got := u.inside("shop-1-g1", "echo $HOMELABOPS_MEMBER $HOMELABOPS_REPLICA $ROOM"); got != "1 1 attic" {
+	u.must(u.holds("notes", "/etc/homelab-ops/secrets/token", "not-a-real-secret"))
+	if got := u.inside("shop-1-g1", "echo $HOMELABOPS_REPLICA $ROOM"); got != "1 attic" {
 		u.t.Errorf("the variables of a new instance are %q", got)
 	}
 }
@@ -228,17 +228,8 @@ var interruptedConfigs = map[string]string{
 func TestLabUpgradeAfterKilledApply(t *testing.T) {
 	t.Parallel()
 	for n, c := range sample.Of(t, 1, []struct{ release, resource, image, then string }{
-		{"f085d6d", "app", "1.1.0", "1.1.0"},
-		{"f085d6d", "app", "2.0.0-corrupt", "1.0.0"},
-		{"f085d6d", "instance", "1.1.0", "1.1.0"},
-		{"f085d6d", "instance", "2.0.0-corrupt", "1.0.0"},
 		{"abcba76", "app", "2.0.0-corrupt", "1.0.0"},
-		{"4a513180", "app", "2.0.0-corrupt", "1.0.0"},
-		{"b3915cf7", "app", "2.0.0-corrupt", "1.0.0"},
-		{"22a7f2de", "app", "2.0.0-corrupt", "1.0.0"},
-		{"27526c9d", "app", "2.0.0-corrupt", "1.0.0"},
-		{"5d182c05", "app", "2.0.0-corrupt", "1.0.0"},
-		{"bb7b1b59", "app", "2.0.0-corrupt", "1.0.0"},
+		{"025ea623", "instance", "1.1.0", "1.1.0"},
 		{"025ea623", "app", "2.0.0-corrupt", "1.0.0"},
 	}) {
 		t.Run(fmt.Sprint(c.release, "-", c.resource, "-", c.image), func(t *testing.T) {

@@ -17,14 +17,10 @@ import (
 
 func TestOfficialUpgradeWithPagesAndSharedStorage(t *testing.T) {
 	t.Parallel()
-	for _, release := range sample.Of(t, 1, recording.WithPages) {
-		t.Run(release, func(t *testing.T) {
-			sample.One(t, map[string]func(*testing.T){ // the tests in memory replay both
-				"renamed": func(t *testing.T) { newStackUpgrade(t, release).installWaitingBuild(newMovingTag(t)) },
-				"shared":  func(t *testing.T) { newClusterUpgrade(t, release).rollOnSharedStorage() },
-			})
-		})
-	}
+	sample.One(t, map[string]func(*testing.T){ // the tests in memory replay both
+		"renamed": func(t *testing.T) { newStackUpgrade(t, recording.Latest).installWaitingBuild(newMovingTag(t)) },
+		"shared":  func(t *testing.T) { newClusterUpgrade(t, recording.Latest).rollOnSharedStorage() },
+	})
 }
 
 // installWaitingBuild lets an earlier provider rename a stack, with a kill on the way, and see a build that is too young. The present provider

@@ -8,9 +8,10 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/terraform"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/recording"
 )
 
-// earlierDatabases has the Apps whose generated files have changed since bb7b1b59. Its arguments are those that all of them get, and an address.
+// earlierDatabases has the Apps whose generated files have changed since the latest release. Its arguments are those that all of them get, and an address.
 const earlierDatabases = `
 resource "homelabops_app" "dcs" {
   name     = "dcs"
@@ -62,7 +63,7 @@ resource "homelabops_app" "edge" {
 func TestOfficialUpgradeWithReplicatedDatabases(t *testing.T) {
 	t.Parallel()
 	s := storeScene{newOrdinaryScene(t, "postgres/trixie", "haproxy/trixie"), replicatedStores["galera"], "galera"}
-	built, err := terraform.Earlier(t.Context(), "../../..", "bb7b1b59")
+	built, err := terraform.Earlier(t.Context(), "../../..", recording.Latest)
 	s.do(err)
 	earlier, now := &cli{t: t, w: built.In(s.w.Dir)}, &cli{t: t, w: s.w}
 	config := func(more string) string {
@@ -73,13 +74,13 @@ func TestOfficialUpgradeWithReplicatedDatabases(t *testing.T) {
 	s.put("db", "before")
 	o := newOperator(s.scene, now)
 
-	t.Log("only the instances of Galera and Prometheus are replaced, and the plan and status name what the instances lack")
+	t.Log("only the instances of Galera, Prometheus and the floating address are replaced")
 	const filesAndFlags = "incus exec metrics -- sh -c 'ls /prometheus; cat /proc/[0-9]*/cmdline'"
 	says(t, o.types("incus exec metrics -- touch /prometheus/kept; "+filesAndFlags), "web.enable-lifecycle")
-	instances := s.list("list", "^(pg|dcs|edge)-", "--columns", "n")
-	says(t, o.types("terraform apply"), "WAL has no limit", "db-0-g1", "Floating address ignores backends")
-	says(t, o.types("homelabops status"), "sync standby", "synced", "follower", "max_slot_wal_keep_size")
-	if after := s.list("list", "^(pg|dcs|edge)-", "--columns", "n"); after != instances {
+	instances := s.list("list", "^(pg|dcs)-", "--columns", "n")
+	says(t, o.types("terraform apply"), "db-0-g1", "edge-0-g1")
+	says(t, o.types("homelabops status"), "sync standby", "synced", "follower")
+	if after := s.list("list", "^(pg|dcs)-", "--columns", "n"); after != instances {
 		t.Errorf("the instances were %s, and are %s", instances, after)
 	}
 
@@ -87,15 +88,6 @@ func TestOfficialUpgradeWithReplicatedDatabases(t *testing.T) {
 		t.Errorf("want Prometheus with its data and without the lifecycle API, got %s", out)
 	}
 
-	t.Log("the arguments tell that a replica is missing")
-	o.types("incus delete --force dcs-2-g0")
-	says(t, o.types("homelabops status"), "replica 2 of dcs has no instance")
-	o.types("terraform apply")
-
-	t.Log("the advice ends the warnings")
-	now.write(config(`environment = { ANY = "variable" }`))
-	o.types("terraform apply")
-	hasNoWarning(t, now.applies(config(`environment = { ANY = "variable" }`)))
 	s.has("db", 3, "before")
 	if status := o.types("homelabops status"); strings.Contains(status, "PROBLEM") || strings.Contains(status, "unknown") {
 		t.Errorf("status says:\n%s", status)

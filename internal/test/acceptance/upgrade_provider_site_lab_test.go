@@ -6,7 +6,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/recording"
 )
 
@@ -14,33 +13,29 @@ import (
 // must restart no application, and give new instances addresses that the earlier one has not used.
 func TestOfficialUpgradeWithANetworkAndDockersSocket(t *testing.T) {
 	t.Parallel()
-	for _, release := range sample.Of(t, 1, recording.WithNetworks) {
-		t.Run(release, func(t *testing.T) {
-			u := newClusterUpgrade(t, release)
-			config := u.configIn("site.tf")
-			u.earlier.apply(config)
-			u.now.file("terraform.tfvars", "release = 2\n")
-			u.recordCommand("plan", "plan")
-			u.earlier.apply(config)
-			u.record("site")
-			used := []string{u.addressOf("front-0-g1"), u.addressOf("front-1-g1"), u.addressOf("back")}
+	u := newClusterUpgrade(t, recording.Latest)
+	config := u.configIn("site.tf")
+	u.earlier.apply(config)
+	u.now.file("terraform.tfvars", "release = 2\n")
+	u.recordCommand("plan", "plan")
+	u.earlier.apply(config)
+	u.record("site")
+	used := []string{u.addressOf("front-0-g1"), u.addressOf("front-1-g1"), u.addressOf("back")}
 
-			changed := []string{"homelabops_docker_socket.home"}
-			if network := "homelabops_network.site"; slices.Contains(u.plannedChanges(), network) { // if the program of the links has changed
-				changed = append(changed, network)
-			}
-			u.checkOnlyAgentsAndLinksAreReplaced(changed...)
-			u.prints("board-web", "test -S /var/run/docker.sock && echo socket", "socket")
-
-			u.now.file("terraform.tfvars", "release = 1\n")
-			u.now.apply("")
-			for _, instance := range []string{"front-0-g2", "front-1-g2"} {
-				u.prints("back", fetch(instance+":8080/release"), "1")
-				if address := u.addressOf(instance); slices.Contains(used, address) {
-					t.Errorf("%s has the address %s, which the earlier provider has given out", instance, address)
-				}
-			}
-			u.now.destroy()
-		})
+	changed := []string{"homelabops_docker_socket.home"}
+	if network := "homelabops_network.site"; slices.Contains(u.plannedChanges(), network) { // if the program of the links has changed
+		changed = append(changed, network)
 	}
+	u.checkOnlyAgentsAndLinksAreReplaced(changed...)
+	u.prints("board-web", "test -S /var/run/docker.sock && echo socket", "socket")
+
+	u.now.file("terraform.tfvars", "release = 1\n")
+	u.now.apply("")
+	for _, instance := range []string{"front-0-g2", "front-1-g2"} {
+		u.prints("back", fetch(instance+":8080/release"), "1")
+		if address := u.addressOf(instance); slices.Contains(used, address) {
+			t.Errorf("%s has the address %s, which the earlier provider has given out", instance, address)
+		}
+	}
+	u.now.destroy()
 }

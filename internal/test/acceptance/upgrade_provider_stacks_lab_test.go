@@ -20,8 +20,6 @@ func newStackUpgrade(t *testing.T, release string) *upgrade {
 	s := newStageOn(t, lab.Attach(t))
 	if *record {
 		s.project = "default" // as in memory. The name of a stack's network depends on it, and with that all hashes.
-	} else if release == "4a513180" { // it can't pull an image to which the present provider has given an alias in another test
-		s.ownImages(s.project)
 	}
 	u := newUpgrade(s, release)
 	u.copyProjects()
@@ -58,9 +56,7 @@ func (u *upgrade) writeEach(files map[string]string, row string) {
 func TestOfficialUpgradeWithStacksAndRestorePoints(t *testing.T) {
 	t.Parallel()
 	tag := newMovingTag(t)
-	for _, release := range sample.Of(t, 1, recording.WithStacks) { // the tests in memory replay all of them
-		t.Run(release, func(t *testing.T) { newStackUpgrade(t, release).returnToRestorePoints(tag) })
-	}
+	newStackUpgrade(t, recording.Latest).returnToRestorePoints(tag)
 }
 
 func (u *upgrade) returnToRestorePoints(tag *movingTag) {
@@ -100,7 +96,7 @@ func (u *upgrade) returnToRestorePoints(tag *movingTag) {
 
 	u.plans("-refresh=false")
 	says(t, u.now.applies(config), "was rolled back")
-	if after := u.identities(); u.keepsInstances() && !reflect.DeepEqual(before, after) {
+	if after := u.identities(); !reflect.DeepEqual(before, after) {
 		t.Errorf("the instances have changed from %v to %v", before, after)
 	}
 	serves("2", "first\nsecond")
@@ -109,11 +105,7 @@ func (u *upgrade) returnToRestorePoints(tag *movingTag) {
 	set("returns = true")
 	u.now.apply("")
 	serves("1", "first")
-	motd := "hello\n"
-	if u.release == "4a513180" { // its restore points lack writable files, so the present content moves to a volume
-		motd = "of the service"
-	}
-	u.prints("shop-web", "cat /etc/motd; stat -c ' %u' /etc/motd; grep -c /etc/motd /proc/mounts", motd+" 1000\n1")
+	u.prints("shop-web", "cat /etc/motd; stat -c ' %u' /etc/motd; grep -c /etc/motd /proc/mounts", "hello\n 1000\n1")
 	u.now.destroy()
 	u.must(u.has())
 	u.deleteVolumes()
@@ -122,9 +114,7 @@ func (u *upgrade) returnToRestorePoints(tag *movingTag) {
 // TestOfficialUpgradeAfterKilledStack kills an earlier provider in an update that damages the data. The present provider must undo that update.
 func TestOfficialUpgradeAfterKilledStack(t *testing.T) {
 	t.Parallel()
-	for _, release := range sample.Of(t, 1, recording.WithStacks) {
-		t.Run(release, func(t *testing.T) { newStackUpgrade(t, release).undoKilledStack() })
-	}
+	newStackUpgrade(t, recording.Latest).undoKilledStack()
 }
 
 func (u *upgrade) undoKilledStack() {

@@ -85,7 +85,7 @@ func (c Change) changed(r *TestResource) []string {
 	var all []string
 	before, after := Fields(r.State), Fields(c.Planned)
 	for name := range after {
-		if name != "instances" && name != "members" && !after[name].Equal(before[name]) {
+		if name != "instances" && !after[name].Equal(before[name]) {
 			all = append(all, name)
 		}
 	}

@@ -105,6 +105,7 @@ func Replay(t *testing.T, file string) (*World, map[string]*TestResource) {
 		w.Must(client.CreateNetwork(t.Context(), n.Name, "bridge", n.Config))
 	}
 	w.replayProfiles(client, stored)
+	w.reserveFloatingAddress(client, stored)
 	containers := w.replayImages(client, stored.Images)
 	for _, v := range stored.Volumes {
 		w.replayVolume(client.UseTarget(v.Node), v)
@@ -127,10 +128,10 @@ func Replay(t *testing.T, file string) (*World, map[string]*TestResource) {
 		switch {
 		case slices.Contains(containers, i.Config[app.KeyImage]):
 			image = i.Config[app.KeyImage]
-		case i.Config[app.KeyType] == "prometheus": // an upgrade replaces its instance, which needs the image
-			image = w.Incus.AddImage("prometheus/bookworm", i.Config[app.KeyVersion])
+		case systemImages[i.Config[app.KeyType]] != "":
+			image = w.Incus.AddImage(systemImages[i.Config[app.KeyType]], i.Config[app.KeyVersion])
 			replacements = append(replacements, i.Config[app.KeyImage], image)
-			w.answersCurl()
+			w.AnswersCurl()
 		case image == "" || !strings.HasPrefix(i.Name, "n"):
 			image = images["1.0.0"]
 		default:
@@ -177,8 +178,13 @@ func Replay(t *testing.T, file string) (*World, map[string]*TestResource) {
 	return w, resources
 }
 
-// answersCurl lets each HTTP check succeed that runs inside an instance.
-func (w *World) answersCurl() {
+// systemImages has the image of each App type whose recorded instances an upgrade may replace.
+var systemImages = map[string]string{
+	"prometheus": "prometheus/bookworm", "haproxy": "haproxy/bookworm", "nginx": "nginx/bookworm", "static-site": "nginx/bookworm", "alloy": "alloy-standin/1.0.0",
+}
+
+// AnswersCurl lets each HTTP check succeed that runs inside an instance.
+func (w *World) AnswersCurl() {
 	others := w.Incus.OnExec
 	w.Incus.OnExec = func(ctx context.Context, c incustest.Command) (incus.ExecResult, error) {
 		if c.Command[0] == "curl" {
@@ -213,6 +219,17 @@ func (w *World) Await(op incus.Operation, err error) {
 	w.T.Helper()
 	w.Must(err)
 	w.Must(op.Wait(w.T.Context()))
+}
+
+// reserveFloatingAddress gives the network of the App vrrp the DHCP range that it has in the lab, which leaves out the floating address.
+func (w *World) reserveFloatingAddress(client *incus.Client, r recording.Stored) {
+	w.T.Helper()
+	for _, i := range r.Instances {
+		if i.Config[app.KeyApp] == "vrrp" {
+			subnet := i.Address[:strings.LastIndex(i.Address, ".")]
+			w.Must(client.PatchNetwork(w.T.Context(), app.NetworkOf(i.Devices["eth0"]), map[string]string{"ipv4.dhcp.ranges": subnet + ".100-" + subnet + ".250"}))
+		}
+	}
 }
 
 // replayProfiles creates the profiles in which the provider stores its own records.
@@ -294,6 +311,11 @@ func (r *TestResource) Arguments() Values {
 		if (a.Required || a.Optional) && !a.Computed && !state[a.Name].IsNull() {
 			config[a.Name] = state[a.Name]
 		}
+	}
+	if params := Fields(state["params"]); params["config_path"].Type() != nil { // the upgrade step for HAProxy
+		var text string
+		r.Must(params["config"].As(&text))
+		config["params"] = Values{"config": text}
 	}
 	if r.Kind == backupType {
 		return With(config, "secrets_wo", Values{"RESTIC_PASSWORD": recordedPassword})
@@ -427,13 +449,21 @@ func (w *World) Remembers(stack, service, version string) {
 // WithStacks is the path of the oldest recording that contains stacks.
 const WithStacks = "testdata/releases/4a513180/containers.json"
 
-// MustStayAsItIs fails if a refresh changes the state, or if a plan before or after it has a change. For an older release than the latest,
-// it only demands MustKeepItsData.
+// MustStayAsItIs fails if a refresh changes the state, if a plan before or after it has a change, or if they write to the server. For an older
+// release than the latest, it demands MustKeepItsData in place of an empty plan.
 func (r *TestResource) MustStayAsItIs(name string) {
 	r.T.Helper()
+	isWrite := func(request incustest.Request) bool {
+		return ChangesObjects(request) && !strings.HasSuffix(request.Path, "/exec")
+	}
+	writes := r.Incus.Count(isWrite)
 	config, before := r.Arguments(), r.State
 	r.MustPlanNothing(name+" without a refresh", config)
 	r.MustNot("refresh "+name, r.Refresh())
+	r.MustPlanNothing(name, config)
+	if n := r.Incus.Count(isWrite) - writes; n > 0 {
+		r.T.Errorf("refresh and plan of %s have sent %d writes", name, n)
+	}
 	if r.mayUpdate || r.GainsAnUpdate {
 		r.MustKeepItsData(name, config)
 		return
@@ -443,7 +473,6 @@ func (r *TestResource) MustStayAsItIs(name string) {
 	if differences = slices.DeleteFunc(differences, fillsNewAttribute(before)); len(differences) > 0 {
 		r.T.Errorf("the refresh has changed %s: %v", name, differences)
 	}
-	r.MustPlanNothing(name, config)
 }
 
 // MustKeepItsData plans a resource of an earlier release. If the plan has a change, it applies that, and checks that no volume has lost its data.

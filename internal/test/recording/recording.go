@@ -16,6 +16,9 @@ var Releases = []string{"f085d6d", "abcba76", "4a513180", "b3915cf7", "22a7f2de"
 // Latest is the last release. An upgrade from it changes an instance only where users gain. Of older releases, only the data has to open.
 var Latest = Releases[len(Releases)-1]
 
+// OnIncus lists the releases that the tests also run on a real Incus: the first of each format, and the latest.
+var OnIncus = []string{"f085d6d", "abcba76", Latest}
+
 // Subsets of Releases, by the features that they support. A test uses them to skip the releases that lack a feature.
 var (
 	// WithStacks lists the releases that support stacks, restore points, ports and followed tags.

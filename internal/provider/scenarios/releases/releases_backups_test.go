@@ -28,9 +28,6 @@ func TestUpgradeReplacesOnlyTheAgent(t *testing.T) {
 		for _, name := range applications {
 			resources[name].MustStayAsItIs(name)
 		}
-		if n := w.Incus.Count(ChangesObjects); n > 0 {
-			t.Errorf("refresh and plan have sent %d writes", n)
-		}
 		before := w.Incus.Instances()
 		upgradeAgent(resources["offsite"])
 		for _, was := range before {

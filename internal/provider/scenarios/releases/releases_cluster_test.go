@@ -1,8 +1,6 @@
 package releases_test
 
 import (
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -52,9 +50,6 @@ func TestCopyThatAnEarlierReleaseHasAbandonedIsIgnoredUntilItsNodeReturns(t *tes
 
 		w.Incus.OfflineMember("m3")
 		ledger.MustStayAsItIs("ledger")
-		if n := w.Incus.Count(ChangesObjects); n > 0 {
-			t.Errorf("refresh and plan have sent %d writes", n)
-		}
 
 		t.Log("the node returns")
 		w.Incus.BootMember("m3")
@@ -76,21 +71,5 @@ func TestCopyThatAnEarlierReleaseHasAbandonedIsIgnoredUntilItsNodeReturns(t *tes
 				w.VolumeHas("m3", v.Name, oldData)
 			}
 		}
-	})
-}
-
-func TestRestartsThatAnEarlierReleaseIgnoredWaitForTheNextUpdate(t *testing.T) {
-	t.Parallel()
-	forEachRelease(t, []string{"22a7f2de"}, "replicas.json", func(t *testing.T, w *World, resources map[string]*TestResource) {
-		swarm, before := resources["swarm"], w.Incus.Instances()
-		further := filepath.Join(t.TempDir(), "further.yaml")
-		w.Must(os.WriteFile(further, []byte(`services: {web: {labels: {autoheal: "true"}}}`), 0o600))
-		config := swarm.Arguments()
-		config["files"] = []any{"testdata/releases/22a7f2de/swarm/compose.yaml", further}
-
-		swarm.MustNot("refresh", swarm.Refresh())
-		swarm.AppliesWith(config, "not yet in effect", "autoheal")
-		swarm.MustBeSettled(config)
-		w.HasReplacedOnlyAgentsAndLinks(before)
 	})
 }

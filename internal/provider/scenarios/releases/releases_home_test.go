@@ -35,9 +35,6 @@ func TestUpgradeOfAHomeServerRestartsNoApplication(t *testing.T) {
 		for _, name := range []string{"album", "cabin", "attic"} {
 			resources[name].MustStayAsItIs(name)
 		}
-		if n := w.Incus.Count(ChangesObjects); n > 0 {
-			t.Errorf("refresh and plan have sent %d writes", n)
-		}
 
 		before := w.Incus.Instances()
 		upgradeAgent(resources["offsite"])
@@ -142,9 +139,6 @@ func TestUpgradeOfAWatchedHomeReplacesOnlyTheMonitor(t *testing.T) {
 		w.EndsAtOnce("gate-job")
 		gate.MustStayAsItIs("gate")
 		films.MustStayAsItIs("films")
-		if n := w.Incus.Count(ChangesObjects); n > 0 {
-			t.Errorf("refresh and plan have sent %d writes", n)
-		}
 
 		before := w.Incus.Instances()
 		upgradeAgent(resources["home"])

@@ -24,9 +24,6 @@ func TestEarlierRenamedStackKeepsItsPagesAndTheAgeOfABuild(t *testing.T) {
 		w.Clock.Time = web.LastUsedAt.Add(71*time.Hour - time.Minute) // the release saw the build some seconds after that start
 		journal.MustStayAsItIs("journal")
 		Warns(t, journal.Plan(config).Diagnostics, "Update waits", "1.35.0")
-		if n := w.Incus.Count(ChangesObjects); n > 0 {
-			t.Errorf("refresh and plan have sent %d writes", n)
-		}
 
 		w.Pass(2 * time.Hour)
 		journal.MustNot("refresh", journal.Refresh())

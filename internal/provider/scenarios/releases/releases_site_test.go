@@ -17,9 +17,6 @@ func TestEarlierNetworkKeepsItsAddressesAndDockersSocketItsClients(t *testing.T)
 		for _, name := range []string{"front", "back", "board"} {
 			resources[name].MustStayAsItIs(name)
 		}
-		if n := w.Incus.Count(ChangesObjects); n > 0 {
-			t.Errorf("refresh and plan have sent %d writes", n)
-		}
 
 		before := w.Incus.Instances()
 		addressOf := func(instance string) netip.Addr {

@@ -3,9 +3,9 @@ package releases_test
 import (
 	"encoding/json"
 	"maps"
+	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -25,9 +25,9 @@ func deployedBy(release string) string {
 // that connects to a port.
 var readingCommand = regexp.MustCompile(`"command":\["(patroni","--version"|[/a-z-]+/galera/member","status"|sh","-c","export LC_ALL=C\\nhas\(\))`)
 
-// updatesOfAnUpgrade has the strategy for each recorded App that gains from an update: etcd and Patroni close their control ports, Galera gets a safer
-// recovery, and Prometheus can no longer be stopped by anyone.
-var updatesOfAnUpgrade = map[string]string{"dcs": "in-place", "db": "in-place", "galera": "quorum", "prometheus": "recreate"}
+// updatesOfAnUpgrade has the strategy for each App of the latest release that an upgrade updates: etcd and Patroni close their control ports, Galera gets
+// a safer recovery, Prometheus can no longer be stopped by anyone, and the hash of a floating address now covers all of its files.
+var updatesOfAnUpgrade = map[string]string{"dcs": "in-place", "db": "in-place", "galera": "quorum", "prometheus": "recreate", "vrrp": "blue-green"}
 
 func TestEarlierReleasesOpen(t *testing.T) {
 	t.Parallel()
@@ -42,11 +42,11 @@ func TestEarlierReleasesOpen(t *testing.T) {
 				r.MustPlanNothing(name+" without a refresh", config)
 				before := At(r.State, "instances")
 				r.MustNot("refresh "+name, r.Refresh())
-				if after := At(r.State, "instances"); name != "vrrp" && !gains && after != before {
+				if after := At(r.State, "instances"); release != "f085d6d" && !gains && after != before {
 					t.Errorf("the refresh has changed the instances of %s from %s to %s", name, before, after)
 				}
 				r.MustPlanNothing(name, config)
-				if gains {
+				if gains && release == recording.Latest {
 					r.Plan(config).Expect(t, "rollout_plan.strategy", strategy)
 				}
 			}
@@ -55,7 +55,9 @@ func TestEarlierReleasesOpen(t *testing.T) {
 				t.Errorf("refresh and plan have sent %d writes", n)
 			}
 			for name, r := range resources {
-				if name != "galera" { // its new member copies the data from a real MariaDB; see TestOfficialUpgradeWithReplicatedDatabases
+				// TestLabUpgradeFromEarlierReleases has the updates that need the real software.
+				needsSoftware := name == "galera" || name == "vrrp" || (release == "f085d6d" && (name == "dcs" || name == "db"))
+				if !needsSoftware {
 					r.MustKeepItsData(name, r.Arguments())
 				}
 			}
@@ -97,7 +99,7 @@ func TestValuesOfFormat0GetTheirPresentMeaning(t *testing.T) {
 func TestOnlyAnApplyOfTheAppRewritesFormat0(t *testing.T) {
 	t.Parallel()
 	w, resources := Replay(t, deployedBy("f085d6d"))
-	for _, name := range []string{"shop", "proxy", "site", "vrrp", "nas"} {
+	for _, name := range []string{"shop", "notes", "nas"} {
 		r := resources[name]
 		r.MustNot("refresh", r.Refresh())
 		before := w.Incus.Instances()
@@ -113,7 +115,7 @@ func TestOnlyAnApplyOfTheAppRewritesFormat0(t *testing.T) {
 				}
 				continue
 			}
-			if app.IsFormat0(is.Config) || is.Config[app.KeyFormat] != app.FormatTag || strings.HasPrefix(is.Config[app.KeySpec], app.Format0Hash) {
+			if app.IsFormat0(is.Config) || is.Config[app.KeyFormat] != app.FormatTag {
 				t.Errorf("%s is not in the present format: %v", is.Name, is.Config)
 			}
 			if !is.LastUsedAt.Equal(was.LastUsedAt) {
@@ -151,11 +153,7 @@ func TestImportOfFormat0IsStillPending(t *testing.T) {
 // TestAppliesThatEarlierReleasesLeftUnfinished continues, undoes and destroys each update that was killed while its old instance was suspended.
 func TestAppliesThatEarlierReleasesLeftUnfinished(t *testing.T) {
 	t.Parallel()
-	files, err := filepath.Glob("testdata/releases/*/killed-*.json")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("no recordings: %v", err)
-	}
-	for n, file := range files {
+	for n, file := range killedUpdates(t, recording.Releases[1:]...) {
 		for m, then := range []string{"notes/1.0.0", "notes/1.1.0", "destroy"} {
 			if m != n%3 && !sample.Thorough() {
 				continue
@@ -193,14 +191,88 @@ func TestAppliesThatEarlierReleasesLeftUnfinished(t *testing.T) {
 				if got, _ := w.Incus.VolumeContent(incustest.DefaultPool, volume.Name); got != want {
 					t.Errorf("the volume has %q, want %q", got, want)
 				}
-				snapshots, err := w.Incus.Client(t).GetStoragePoolVolumeSnapshots(t.Context(), incustest.DefaultPool, volume.Name)
-				ofFormat0 := func(s incus.StorageVolumeSnapshot) bool { // the rollback keeps what an interrupted or failed candidate has written
-					return !regexp.MustCompile(`^(notes-g|notes-failed-|interrupted-)`).MatchString(s.Name)
-				}
-				if err != nil || slices.ContainsFunc(snapshots, ofFormat0) {
-					t.Errorf("a snapshot of format 0 is left: %v, %v", snapshots, err)
-				}
 			})
+		}
+	}
+}
+
+// killedUpdates returns the recordings of the updates that were killed under the releases.
+func killedUpdates(t *testing.T, releases ...string) (all []string) {
+	t.Helper()
+	for _, release := range releases {
+		files, err := filepath.Glob("testdata/releases/" + release + "/killed-*.json")
+		if err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, files...)
+	}
+	if len(all) == 0 {
+		t.Fatal("no recordings")
+	}
+	return all
+}
+
+func TestUpdateThatFormat0LeftUnfinishedIsRefusedAndKeepsItsSnapshot(t *testing.T) {
+	t.Parallel()
+	for _, file := range killedUpdates(t, "f085d6d") {
+		t.Run(filepath.Base(file), func(t *testing.T) {
+			t.Parallel()
+			w, resources := Replay(t, file)
+			r, volume := resources["notes"], w.Incus.Volumes()[0].Name
+			snapshots := func() int {
+				all, err := w.Incus.Client(t).GetStoragePoolVolumeSnapshots(t.Context(), incustest.DefaultPool, volume)
+				w.Must(err)
+				return len(all)
+			}
+			before := snapshots()
+
+			r.MustNot("refresh", r.Refresh())
+			Says(t, r.Plan(r.Arguments()).Diagnostics, "Change refused", "has not finished the update")
+
+			w.TagVolume(volume, app.KeyRetain, "true")
+			r.MustNot("destroy", r.Destroy())
+			w.Has()
+			w.VolumeHas("", volume, OwnData)
+			if after := snapshots(); after < before {
+				t.Errorf("the volume had %d snapshots, and has %d", before, after)
+			}
+		})
+	}
+}
+
+func TestOverridesThatWereStoredAsPerMemberOpen(t *testing.T) {
+	t.Parallel()
+	w, resources := Replay(t, deployedBy("f085d6d"))
+	imported := w.App()
+	imported.MustNot("import", imported.ImportBy("shop", nil))
+	imported.Expect("overrides.1.environment.ROOM", "attic")
+	resources["shop"].Expect("overrides.1.environment.ROOM", "attic")
+}
+
+// Terraform upgrades no state that has the present version, so the provider only drops the attributes that it doesn't know.
+func TestStateWithRemovedAttributesOpensAndReplacesNothing(t *testing.T) {
+	t.Parallel()
+	text, err := os.ReadFile(deployedBy(recording.Latest))
+	if err != nil {
+		t.Fatal(err)
+	}
+	swapped := filepath.Join(t.TempDir(), "deployed.json")
+	swap := strings.NewReplacer(`"overrides":`, `"per_member":`, `"per_member":`, `"overrides":`)
+	if err := os.WriteFile(swapped, []byte(swap.Replace(string(text))), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	w, resources := Replay(t, swapped)
+	shop := resources["shop"]
+	shop.Expect("overrides", "-")
+	config := With(shop.Arguments(), "overrides", Values{"1": Values{"environment": Values{"ROOM": "attic"}}})
+	before := w.Incus.Instances()
+	shop.MustNot("refresh", shop.Refresh())
+	shop.MustApply(config)
+	shop.MustBeSettled(config)
+	for _, was := range before {
+		if is, _ := w.Incus.Instance(was.Name); !is.LastUsedAt.Equal(was.LastUsedAt) {
+			t.Errorf("%s was replaced or restarted", was.Name)
 		}
 	}
 }
@@ -243,14 +315,15 @@ func TestVolumeOfFormat0IsUsedAndRestoredByANewApp(t *testing.T) {
 func TestEditedTagsOfFormat0AreExplained(t *testing.T) {
 	t.Parallel()
 	w, resources := Replay(t, deployedBy("f085d6d"))
-	for name, key := range map[string]string{"nginx": app.KeyType, "site": app.KeyApp, "notes": app.KeySpec, "agent": app.KeyGeneration} {
+	for key, name := range map[string]string{app.KeyType: "shop", app.KeyApp: "notes", app.KeySpec: "notes", app.KeyGeneration: "shop"} {
 		r := resources[name]
 		r.MustNot("refresh", r.Refresh())
-		w.SetTag(name+"-g0", key, "edited")
+		instance := At(r.State, "instances.0.instance")
+		w.SetTag(instance, key, "edited")
 		diagnostics := r.Refresh()
 		WarnsOf(t, diagnostics, "Invalid tag", key, `"edited"`)
 		_, right, _ := strings.Cut(Texts(diagnostics), key+"=")
-		w.SetTag(name+"-g0", key, strings.Fields(right + " none")[0])
+		w.SetTag(instance, key, strings.Fields(right + " none")[0])
 		r.MustBeSettled(r.Arguments())
 	}
 }

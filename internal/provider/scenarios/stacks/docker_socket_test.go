@@ -117,10 +117,7 @@ func TestARouteFollowsItsLabelsAndOutlivesUpdatesAndOutages(t *testing.T) {
 		s.Edit(name, func(i *incus.Instance) { delete(i.Config, listing.Key) })
 	}
 	s.MustBeSettled(s.Config)
-	socket, said := addSocket(s.World)
-	if !strings.Contains(said, "Apply twice") {
-		t.Errorf("the plan of the socket said: %s", said)
-	}
+	socket, _ := addSocket(s.World)
 	socket.lists("")
 
 	s.Refresh()

@@ -168,10 +168,6 @@ func TestStackOfAnEarlierReleaseKeepsItsBridgeUntilItIsReplaced(t *testing.T) {
 		shop.MustBeSettled(config)
 		return w.BridgeOf("shop-web").Name != old
 	}
-	if moves("networks: [front]") {
-		t.Error("the service has moved without an update")
-	}
-	Warns(t, shop.Plan(config).Diagnostics, "not yet in effect", "networks of web")
 	delete(config, "overrides") // their check needs a web server
 	if moves("environment: {A: b}") || !moves("environment: {A: b}, networks: [front]") {
 		t.Error("want new bridges only for separate networks")

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -135,28 +133,5 @@ func TestPlanWarnsOfATimeoutBelowTheHealthyDeadline(t *testing.T) {
 			t.Errorf("the default timeout doesn't grow: %s", said)
 		}
 		Warns(t, r.Plan(With(config, "timeouts", Values{"create": "1h", "update": "1h"})).Diagnostics, "Timeout is too short", "may take 2h", "after 1h")
-	}
-}
-
-func TestKeysThatAnEarlierReleaseIgnoredWaitForTheNextUpdate(t *testing.T) {
-	t.Parallel()
-	w, resources := Replay(t, WithStacks)
-	w.EndsAtOnce("shop-migrate")
-	shop, further := resources["shop"], filepath.Join(t.TempDir(), "further.yaml")
-	config := shop.Arguments()
-	config["files"] = []any{"testdata/releases/4a513180/shop/compose.yaml", further}
-	apply := func(keys string) bool {
-		w.Must(os.WriteFile(further, []byte("services: {web: {"+keys+"}}"), 0o600))
-		shop.MustApply(config)
-		shop.MustBeSettled(config)
-		return w.LaunchOf("shop-web").DroppedCaps != 0
-	}
-	if apply("cap_drop: [ALL]") {
-		t.Error("the instance was replaced")
-	}
-	Warns(t, shop.Plan(config).Diagnostics, "not yet in effect", "cap_drop of web")
-	delete(config, "overrides") // their check needs a web server
-	if !apply("cap_drop: [ALL], environment: {A: b}") || apply("environment: {A: b}") || !apply("cap_drop: [ALL], environment: {A: b}") {
-		t.Error("after the first update, cap_drop doesn't follow the file")
 	}
 }

@@ -1,10 +1,8 @@
 package haproxy
 
 import (
-	"context"
 	"fmt"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/keepalived"
 )
@@ -49,18 +47,11 @@ fetch 2>/dev/null | {
 }
 `, vrrpStatsPort, keepalived.MaxPenalty, keepalived.PenaltyPath)
 
-// configFile returns haproxy.cfg. vrrpStatsFrontend is left out of the file's hash, so that instances from earlier releases, which lack it and don't need it,
-// still count as up to date.
+// configFile returns haproxy.cfg.
 func configFile(a renderer.App) renderer.File {
-	f := renderer.File{Path: pathOf(a), Content: configuration(a)}
+	f := renderer.File{Path: configPath, Content: configuration(a)}
 	if a.Floating != nil {
-		f.HashedAs = renderer.Digest(f.Content)
 		f.Content += vrrpStatsFrontend
 	}
 	return f
-}
-
-// Audit implements renderer.Auditor.
-func (Renderer) Audit(ctx context.Context, machine renderer.Machine, instance string) app.Warnings {
-	return keepalived.Audit(ctx, machine, instance)
 }

@@ -27,7 +27,6 @@ var (
 	_ renderer.Ports     = Renderer{}
 	_ renderer.Issuer    = Renderer{}
 	_ renderer.Yielder   = Renderer{}
-	_ renderer.Auditor   = Renderer{}
 )
 
 // Type implements renderer.Renderer.
@@ -48,7 +47,6 @@ func (Renderer) Type() renderer.Type {
 				"`bind` lines, except for loopback addresses, sockets and UDP. Set `health` if a `bind` address exists only on some instances, because the default check fails on the others."},
 			{Name: "stats_port", Kind: renderer.Port, Description: "Port of HAProxy's statistics page. Disabled by default."},
 			{Name: "ipv6", Kind: renderer.Bool, Default: true, Description: "Whether `frontends` and `stats_port` also listen on IPv6. Set it to `false` if the server's kernel has IPv6 disabled."},
-			configPathParam,
 		},
 	}
 }
@@ -56,7 +54,7 @@ func (Renderer) Type() renderer.Type {
 // Desired implements renderer.Renderer.
 func (Renderer) Desired(a renderer.App, id app.Identity) (renderer.Spec, error) {
 	spec := renderer.Base(a, id)
-	spec.Container = a.Container.Or(renderer.Container{Command: []string{"haproxy", "-W", "-db", "-f", pathOf(a)}, StopSignal: "SIGUSR1"})
+	spec.Container = a.Container.Or(renderer.Container{Command: []string{"haproxy", "-W", "-db", "-f", configPath}, StopSignal: "SIGUSR1"})
 	if err := spec.AddInPlaceFiles(configFile(a)); err != nil {
 		return renderer.Spec{}, err
 	}
@@ -102,7 +100,7 @@ func (Renderer) Healthy(ctx context.Context, look renderer.Prober, a renderer.Ap
 	if err == nil {
 		return nil
 	}
-	return explain(ctx, look, t, pathOf(a), err)
+	return explain(ctx, look, t, configPath, err)
 }
 
 func probe(ctx context.Context, look renderer.Prober, a renderer.App, t renderer.Target) error {

@@ -74,6 +74,9 @@ func blocks(name string, names []string) bool {
 	})
 }
 
+// format0InventoryPath is where an instance of format 0 has its inventory until its first reload.
+const format0InventoryPath = "/var/lib/homelab-ops/static-site"
+
 func (s site) readInventory(ctx context.Context) ([]string, error) {
 	result, err := s.exec(ctx, []string{"cat", inventoryPath})
 	if err == nil && result.ExitCode != 0 {

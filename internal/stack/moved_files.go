@@ -3,71 +3,18 @@ package stack
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// This file keeps stacks working that earlier versions of the provider created. Those versions are identified by their commit, such as 4a513180.
-//
-// Most of the file is about writable single-file mounts. Version 4a513180 copied such a file into each instance that mounts it, whereas it now lives
-// in a volume. An old stack stays as it is until its instances are next replaced, and each file then moves into its volume. The other functions
-// deal with file permissions, ~ and ${PWD}, which earlier versions also treated differently.
-
-// keepsFilesInInstances reports whether no existing service mounts one of the volumes for writable files, so that the stack may still keep those
-// files in its instances.
-func (d *Draft) keepsFilesInInstances(existing Services) bool {
-	return !existing.any(func(s *Service) bool {
-		return slices.ContainsFunc(d.Project.FileVolumes(), func(name string) bool { return slices.Contains(s.Volumes, name) })
-	})
-}
-
-// privateFileWarnings warns about files that other users can no longer read once the instances created by version 4a513180 are replaced.
-func (c Change) privateFileWarnings() (all app.Warnings) {
-	for _, s := range c.Services {
-		// A level is a version's way of reading Compose files, and FirstLevel is that of 4a513180. Only a service that leaves it now is affected.
-		if s.existing == nil || s.existing.level() > compose.FirstLevel || c.compatLevel == compose.FirstLevel {
-			continue
-		}
-		var paths []string
-		for _, v := range s.Want.App.Volumes {
-			paths = append(paths, mapSlice(compose.PrivatePaths(v.Common), func(name string) string { return v.Path + name })...)
-		}
-		for _, f := range s.Want.App.Files {
-			const readableByOthers = 0o004
-			if f.ForUser && f.Permissions()&readableByOthers == 0 { // with ForUser, the container's user owns the file
-				paths = append(paths, f.Path)
-			}
-		}
-		if len(paths) > 0 {
-			all = append(all, app.Warningf("Files become private", "as in Docker, other users in service %s can no longer read %s. "+
-				"If they must, run `chmod o+rX` on the local files first.", s.Name, inventory.Joined(paths)))
-		}
-	}
-	return all
-}
-
-// checkTilde returns an error if volume v would replace a mounted home folder of the server. Version 4a513180 resolved ~ in an included Compose file
-// to a folder of the server, whereas such a path is now a volume, which would start empty.
-func (b appBuilder) checkTilde(service string, before renderer.App, v renderer.Volume) error {
-	folder := b.Project.Folders[v.Common.Key]
-	for _, device := range before.Devices {
-		if strings.HasPrefix(folder, "~") && app.IsHostPath(device) && device["path"] == v.Path {
-			return fmt.Errorf("%w: %s is the server's %s now, but %s is a volume. To keep using the data, write its absolute path. "+
-				"To start without it, set overrides = { %q = { start_empty = [%[2]q] } }", inventory.ErrRefused, v.Path, device["source"], folder, service)
-		}
-	}
-	return nil
-}
+// This file moves the data of writable single-file mounts into volumes. Release 4a513180 copied such a file into each instance that mounts it.
 
 // movedFile is a writable file that moves from the instances into a volume. Each service has its own copy so far, and one of the copies becomes the
 // file that all services share.
@@ -202,39 +149,4 @@ func pushedDigests(s ServiceChange, now *Service, before renderer.App, found map
 		}
 	}
 	return nil
-}
-
-// withFormerPWD returns the project loaded with compose.Input.PWDOfFile if the existing stack depends on that former meaning of ${PWD}, and nil
-// otherwise. With the option, ${PWD} in an included or extended file is the folder of that file. now is the project loaded without the option, or nil
-// if that failed. The stack depends on the option if its files load only with it, or if a deployed service matches the files only with it.
-func withFormerPWD(ctx context.Context, in compose.Input, now *compose.Project, existing Services) *compose.Project {
-	if len(existing) == 0 || (now != nil && !now.NestsPWD) { // the stack is new, or the option makes no difference
-		return nil
-	}
-	in.PWDOfFile = true
-	former, err := compose.Load(ctx, in)
-	if err != nil {
-		return nil
-	}
-	if now != nil && !existing.any(func(s *Service) bool { return s.matchesOnlyFirst(former, now) }) {
-		return nil
-	}
-
-	former.Notes.Add(app.Warning{Title: compose.Differs, Kind: app.ShownOnce, Text: "in an included or extended file of this stack, ${PWD} is the folder " +
-		"of that file. In Docker and in a new stack, it is that of the project. Write . in its place to keep these paths."})
-	return former
-}
-
-// matchesOnlyFirst reports whether the existing service has a volume or a key value that matches the first project but not the second. The two projects
-// come from the same files, loaded with different options.
-func (s *Service) matchesOnlyFirst(one, other *compose.Project) bool {
-	inOne, _ := one.Service(s.Name)
-	inOther, _ := other.Service(s.Name)
-	otherKeys := shortDigests(inOther.Keys)
-	for key, digest := range shortDigests(inOne.Keys) {
-		if digest == s.KeyDigests[key] && digest != otherKeys[key] {
-			return true
-		}
-	}
-	return slices.ContainsFunc(s.Volumes, func(name string) bool { return one.Mounts(name) && !other.Mounts(name) })
 }

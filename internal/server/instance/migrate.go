@@ -10,14 +10,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// Migrate converts the tags (the provider's own config keys) that an earlier release stored on an App's instances to the current format. The caller must
-// hold the App's lock.
+// Migrate stores what reading has converted in memory: tags in format 0, and hashes that plan.Recognize has replaced. The caller must hold the App's lock.
 func (c *Client) Migrate(ctx context.Context, seen inventory.App) error {
 	for _, i := range seen.Instances() {
-		// i.Config has the stored hash of the instance's configuration. In i.Tags, plan.Recognize may have replaced it with the hash that this release
-		// computes for the same configuration.
-		hashChanged := i.Config[app.KeySpec] != i.Tags.Spec
-		needsMigration := i.Format0 || hashChanged // format 0 is that of the earlier release
+		needsMigration := i.Format0 || i.Config[app.KeySpec] != i.Tags.Spec
 		if !needsMigration || i.Unreachable() {
 			continue
 		}
@@ -37,10 +33,6 @@ func (c *Client) migrateTags(ctx context.Context, i *inventory.Instance) error {
 	}
 	put := raw.Put()
 	put.Config = maps.Clone(app.InCurrentFormat(raw.Config))
-	put.Config[app.KeySpec], put.Config[app.KeyInPlace] = i.Tags.Spec, i.Tags.InPlace // the hashes as updated by plan.Recognize
-	// The binding holds the settings with which the App's files are rendered again when an App that it depends on changes.
-	if binding := i.Config[app.KeyBinding]; binding != "" {
-		put.Config[app.KeyBinding] = binding
-	}
+	put.Config[app.KeySpec] = i.Tags.Spec
 	return c.Update(ctx, i.Name, put, etag)
 }

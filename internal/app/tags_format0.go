@@ -4,17 +4,10 @@ import (
 	"cmp"
 	"encoding/json"
 	"maps"
-	"strings"
 )
 
-// This file keeps the provider compatible with instances and volumes whose tags were written in format 0, the first version of the stored data. It
-// is the only code that reads such tags: InCurrentFormat converts them in memory, so that all other code sees the current format.
-
-// DeprecatedReplicaVariable is the former name of the variable HOMELABOPS_REPLICA. Instances get both.
-const DeprecatedReplicaVariable = "HOMELABOPS_MEMBER"
-
-// Format0Hash is the prefix with which InCurrentFormat marks a hash from format 0. Such a hash can't be converted without the App's configuration.
-const Format0Hash = "0:"
+// This file is the only code that reads tags in format 0, the first version of the stored data. InCurrentFormat converts them in memory, so that all
+// other code sees the current format.
 
 // Keys of the tags that exist only in format 0.
 const (
@@ -40,17 +33,14 @@ func InCurrentFormat(config map[string]string) map[string]string {
 	for _, key := range []string{keyMember, keyHot, keyHealthySince} {
 		delete(converted, key)
 	}
-	converted[KeyFormat], converted[KeyReplica] = FormatTag, cmp.Or(config[KeyReplica], config[keyMember])
-	// Mark both hashes of the instance's settings as format 0, without doubling the prefix.
-	for key, hash := range map[string]string{KeySpec: config[KeySpec], KeyInPlace: config[keyHot]} {
-		if hash != "" {
-			converted[key] = Format0Hash + strings.TrimPrefix(hash, Format0Hash)
-		}
+	converted[KeyFormat] = FormatTag
+	converted[KeyReplica] = cmp.Or(config[KeyReplica], config[keyMember])
+	if hash := config[keyHot]; hash != "" {
+		converted[KeyInPlace] = hash
 	}
 
 	convertJSONTag(converted, KeyUpstreams, convertUpstreams)
 	convertJSONTag(converted, KeyLoading, convertUpstreams)
-	convertJSONTag(converted, KeySuspension, func(held map[string]any) { convertSuspension(held, config) })
 
 	// Format 0 named the upstreams (the Apps that this App depends on) inside the tag KeyBinding. They now have their own tag.
 	var binding struct{ Upstreams map[string]string }
@@ -84,25 +74,6 @@ func convertUpstreams(upstreams map[string]map[string]any) {
 			renameField(fields, "member", "replica")
 		}
 	}
-}
-
-// convertSuspension converts the value of KeySuspension. An update suspends an old instance by stopping it and taking away some of its settings, and this tag
-// saves them for a rollback. Format 0 saved only boot.autostart of the configuration, and left the MAC addresses on the instance. They are added to the saved
-// settings, because continuing that update now changes them.
-func convertSuspension(held map[string]any, config map[string]string) {
-	autostart, ok := held["autostart"]
-	if !ok {
-		return
-	}
-
-	saved := map[string]any{"boot.autostart": autostart}
-	for key, value := range config {
-		if strings.HasPrefix(key, "volatile.") && strings.HasSuffix(key, ".hwaddr") {
-			saved[key] = value
-		}
-	}
-	held["config"] = saved
-	delete(held, "autostart")
 }
 
 func renameField(fields map[string]any, from, to string) {
