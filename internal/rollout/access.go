@@ -35,7 +35,7 @@ func grantAccess(ctx context.Context, r *run) error {
 	if err != nil || !r.plan.Has(plan.Update, plan.Start) { // admitNew admits the new instances
 		return err
 	}
-	return r.updateUpstreamFilters(ctx, r.seen.Project, upstreams, r.want.App)
+	return r.engine.updateUpstreamFilters(ctx, r.seen.Project, upstreams, r.want.App)
 }
 
 // revokeAccess lets the App's former upstreams and the named ones admit only those of its instances that exist and use them. before is the App as it

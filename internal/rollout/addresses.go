@@ -30,7 +30,7 @@ func allocateAddresses(ctx context.Context, r *run, nodes map[string]string) (ma
 
 	var reserved map[string]netip.Addr
 	err = retry.WhileTemporary(ctx, r.Clock, func() error {
-		return r.LockNetworks(ctx, func(ctx context.Context) (err error) {
+		return r.engine.LockNetworks(ctx, func(ctx context.Context) (err error) {
 			reserved, err = reserveAddresses(ctx, r)
 			return err
 		})
@@ -91,7 +91,7 @@ func idleOwners(ctx context.Context, r *run, table addresses.Allocations) ([]str
 	idle := []string{r.appName}
 	ownersOfUnused := table.UnseenHolders(table.Observe(r.seen.Project.Instances))
 	for _, name := range ownersOfUnused {
-		lockHolder, err := r.LockStatus(ctx, name)
+		lockHolder, err := r.engine.LockStatus(ctx, name)
 		if err != nil {
 			return nil, err
 		}

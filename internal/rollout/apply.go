@@ -107,7 +107,7 @@ func (d *driver) observe(ctx context.Context) (err error) {
 
 // prepare runs the stages that all strategies share, such as downloading images, and then the strategy's own preparation.
 func (d *driver) prepare(ctx context.Context) error {
-	if _, err := runStages(ctx, d.group.runs, preparation...); err != nil {
+	if _, err := runStages(ctx, d.group, preparation...); err != nil {
 		return err
 	}
 	return d.prepareStrategy(ctx)
@@ -116,7 +116,7 @@ func (d *driver) prepare(ctx context.Context) error {
 // prepareStrategy chooses the strategy for the current plans, and runs its Prepare stages.
 func (d *driver) prepareStrategy(ctx context.Context) error {
 	d.strategy = strategyOf(d.group)
-	_, err := runStages(ctx, d.group.runs, d.strategy.Prepare...)
+	_, err := runStages(ctx, d.group, d.strategy.Prepare...)
 	return err
 }
 
@@ -161,7 +161,7 @@ func (d *driver) start(ctx context.Context) error { return d.runOrRollBack(ctx, 
 // commit makes the new instances final, so an error here is not passed to runOrRollBack. Replicas that are replaced strictly one at a time have already
 // committed individually.
 func (d *driver) commit(ctx context.Context) error {
-	_, err := runStages(ctx, d.group.runs, d.strategy.Commit...)
+	_, err := runStages(ctx, d.group, d.strategy.Commit...)
 	return err
 }
 
@@ -174,8 +174,8 @@ func (d *driver) applyNewPlan(ctx context.Context) error {
 }
 
 // runOrRollBack runs stages that can be undone. If one fails, it rolls back the whole rollout.
-func (d *driver) runOrRollBack(ctx context.Context, stages []stage[*run]) error {
-	failed, err := runStages(ctx, d.group.runs, stages...)
+func (d *driver) runOrRollBack(ctx context.Context, stages []stage[*group]) error {
+	failed, err := runStages(ctx, d.group, stages...)
 	if err == nil || d.group.trySkipSettling(ctx, failed, err) {
 		return nil
 	}

@@ -78,13 +78,13 @@ func (r *run) admit(ctx context.Context, started *health.Monitored, deadline tim
 	}
 
 	if ports := r.controlPorts(); len(ports) > 0 {
-		u := r.portFilters(r.appName)
+		u := r.engine.portFilters(r.appName)
 		u.Tolerates = func(member string) bool { return member != started.Name }
-		if err := r.updatePortFilters(ctx, u, portfilter.AtLeast(ports)); err != nil {
+		if err := r.engine.updatePortFilters(ctx, u, portfilter.AtLeast(ports)); err != nil {
 			return err
 		}
 	}
-	return r.updateUpstreamFilters(ctx, r.seen.Project, upstreams, r.want.App)
+	return r.engine.updateUpstreamFilters(ctx, r.seen.Project, upstreams, r.want.App)
 }
 
 // closeControlPorts ends a successful rollout. Afterwards, the App's control ports admit only the instances that exist. A deployed cluster gets its first
@@ -100,7 +100,7 @@ func (r *run) closeControlPorts(ctx context.Context) error {
 	}
 
 	err := uninterrupted(ctx, func(ctx context.Context) error {
-		return r.updatePortFilters(ctx, r.portFilters(r.appName), portfilter.Exactly(ports))
+		return r.engine.updatePortFilters(ctx, r.engine.portFilters(r.appName), portfilter.Exactly(ports))
 	})
 	if err != nil {
 		return r.partwayFailure("close its control ports", "", err)
@@ -116,13 +116,13 @@ func (r *run) revokeUnusedAccess(ctx context.Context, outcome error) {
 	}
 	ctx, stop := retry.Detached(ctx, retry.FollowersTimeout)
 	defer stop()
-	r.revokeAccess(ctx, r.seen, r.want.App.Named(), r.warn)
+	r.engine.revokeAccess(ctx, r.seen, r.want.App.Named(), r.warn)
 
 	if outcome == nil || len(r.controlPorts()) == 0 {
 		return
 	}
 	// After a rollback, the members may have the former ports or the new ones.
-	if err := r.updatePortFilters(ctx, r.portFilters(r.appName), portfilter.Unchanged); err != nil {
+	if err := r.engine.updatePortFilters(ctx, r.engine.portFilters(r.appName), portfilter.Unchanged); err != nil {
 		r.warn("Cleanup incomplete", "%s. Apply again.", err)
 	}
 }

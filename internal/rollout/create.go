@@ -93,7 +93,7 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 	binding, inPlace := rep.want.Spec.InPlace.Binding, rep.want.Spec.InPlace.Files
 	if binding != "" {
 		var err error
-		inPlace, rep.upstreams, err = r.newUpstreams().Files(ctx, r.kind, rep.next.App, rep.Replica.Key)
+		inPlace, rep.upstreams, err = r.engine.newUpstreams().Files(ctx, r.kind, rep.next.App, rep.Replica.Key)
 		if err != nil {
 			return err
 		}
@@ -202,14 +202,14 @@ func (r *run) pushFiles(ctx context.Context, rep *replica) error {
 	if binding == "" {
 		return nil
 	}
-	return r.newUpstreams().Recheck(ctx, rep.next.Name, rep.upstreams, &traffic.Wanted{App: rep.next.App, Binding: binding})
+	return r.engine.newUpstreams().Recheck(ctx, rep.next.Name, rep.upstreams, &traffic.Wanted{App: rep.next.App, Binding: binding})
 }
 
 // post returns the request that creates the new instance.
 func (r *run) post(rep *replica) incus.InstancesPost {
 	c := settings.Candidate{
 		Name: rep.next.Name, Identity: rep.identity(), Kind: r.kind, Want: rep.want, VM: r.want.App.VM, Old: rep.Current,
-		Image: r.image, Containers: r.containers, Boot: r.site.Boot, Volumes: rep.volumes.All(), Upstreams: rep.upstreams, Term: r.termOf(r.appName),
+		Image: r.image, Containers: r.containers, Boot: r.site.Boot, Volumes: rep.volumes.All(), Upstreams: rep.upstreams, Term: r.engine.termOf(r.appName),
 		Tags: map[string]string{app.KeyRun: r.id, app.KeyPending: r.group.rolloutID, app.KeyFound: rep.found.Name, app.KeyArguments: r.want.Arguments},
 	}
 	c.Tags[app.KeyPages] = rep.next.BaselinePages.Text()

@@ -82,13 +82,13 @@ func (r *run) restorePointProblems(ctx context.Context) ([]inventory.Problem, er
 		return nil, nil
 	}
 
-	points, err := r.RestorePoints(ctx, plannedAppOf(r).Owner(), r.appName)
+	points, err := r.engine.RestorePoints(ctx, plannedAppOf(r).Owner(), r.appName)
 	for _, p := range points {
 		saved, _ := p.App(r.appName) // the App's image at the time of the restore point
 		if p.Name != r.plan.RestorePoint || !r.want.HasImage(saved.Image) {
 			continue
 		}
-		if incompatible := r.CheckEarlierData(ctx, r.want, saved.Digest, p.TagsOf(saved, r.want.App.Config[app.KeyService])); incompatible != nil {
+		if incompatible := r.engine.CheckEarlierData(ctx, r.want, saved.Digest, p.TagsOf(saved, r.want.App.Config[app.KeyService])); incompatible != nil {
 			return []inventory.Problem{inventory.Refusal("restore point %s %s", p.Name, incompatible)}, nil
 		}
 	}

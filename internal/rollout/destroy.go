@@ -162,7 +162,7 @@ func (d *destruction) run(ctx context.Context) error {
 	if err := calls.Wait(); err != nil {
 		return err
 	}
-	return d.volumes.DeleteAll(deleting, d.HasHeir)
+	return d.volumes.DeleteAll(deleting, d.engine.HasHeir)
 }
 
 // undoLeftovers rolls back any writes by the candidates of interrupted applies, so that volumes that outlive the App hold the data from

@@ -22,8 +22,7 @@ const renewTokenAdvice = "Get a new oidc_token and apply again. If its lifetime 
 // tokenLifetime returns the remaining lifetime of the client's token, and how much of it to reserve for a rollback. Both are 0 if the expiry can be
 // ignored, for example because the rollout creates no instance.
 func (g *group) tokenLifetime() (left, reserve time.Duration) {
-	first := g.runs[0] // all Apps of a group use the same client
-	left = first.TokenExpiry.Sub(first.Clock.Now())
+	left = g.engine.TokenExpiry.Sub(g.Clock.Now())
 	creates := slices.ContainsFunc(g.runs, func(r *run) bool { return r.plan.Has(plan.Create, plan.Replace) })
 	// A token that appears to have expired is ignored, because the server has just accepted it. Either the server doesn't check the expiry, or the
 	// clocks differ.
@@ -51,7 +50,7 @@ func (g *group) checkExpiry() error {
 		needed += shortestRollout(r.want.DesiredState, r.plan)
 	}
 	if left <= needed {
-		failure := g.runs[0].unchangedFailure(ErrToken, "start the rollout", fmt.Errorf("the OIDC token expires in %s, but the rollout needs more than %s, "+
+		failure := g.unchangedFailure(ErrToken, "start the rollout", fmt.Errorf("the OIDC token expires in %s, but the rollout needs more than %s, "+
 			"including the time for a rollback", retry.Text(left.Round(time.Second)), retry.Text(needed)))
 		failure.Advice = renewTokenAdvice
 		return failure
@@ -69,7 +68,7 @@ func (g *group) withTokenDeadline(ctx context.Context, do func(context.Context) 
 	}
 
 	expires := fmt.Errorf("the OIDC token expires at %s, and the time until then is kept for a rollback: %w",
-		g.runs[0].TokenExpiry.UTC().Format(time.RFC3339), context.DeadlineExceeded)
+		g.engine.TokenExpiry.UTC().Format(time.RFC3339), context.DeadlineExceeded)
 	ctx, stop := context.WithDeadlineCause(ctx, g.cancelAt, expires)
 	defer stop()
 

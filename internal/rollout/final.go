@@ -17,7 +17,7 @@ import (
 // makeFinal rules out a rollback of a joint rollout that is about to let its clients in. A new group has no version to return to.
 func makeFinal(r *run, _ context.Context) error {
 	for _, rep := range r.replicas {
-		rep.isFinal = r.restoresData(rep) && r.want.Rollout.IsFinalOnceOpen() && !r.group.HasNoInstances
+		rep.isFinal = r.restoresData(rep) && r.want.Rollout.IsFinalOnceOpen() && !r.group.joint.HasNoInstances
 	}
 	return nil
 }
@@ -44,7 +44,7 @@ func (g *group) keepFinal(ctx context.Context, failed *run, cause error) *Failur
 		}
 	}
 	if g.isJoint() {
-		point = g.Point
+		point = g.joint.Point
 	}
 	g.pruning = restore.Pruning{} // the user may need any of the restore points
 	f.Advice += fmt.Sprintf(" Or undo your change and set restore_point = %q, to return to the previous version and its data. "+

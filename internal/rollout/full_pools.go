@@ -15,7 +15,7 @@ const minFreeSpace = 2 << 30
 // point, which continues to occupy the space until the user deletes it.
 func (b *rollback) warnOfFullPools(ctx context.Context) {
 	for _, u := range b.undos {
-		point := cmp.Or(u.failedDataPoint, b.group.failedDataPoint)
+		point := cmp.Or(u.failedDataPoint, b.group.joint.failedDataPoint)
 		if point == "" {
 			continue
 		}

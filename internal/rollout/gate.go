@@ -31,7 +31,7 @@ func (r *run) gateWarnings(ctx context.Context, found image.Image) []inventory.P
 		return nil
 	}
 	return health.Update{
-		Kind: r.kind, App: r.want.App, Image: found.Config, Pages: r.BaselinePages(ctx, r.asPlanned())[r.appName],
+		Kind: r.kind, App: r.want.App, Image: found.Config, Pages: r.engine.BaselinePages(ctx, r.asPlanned())[r.appName],
 		Replaces: r.plan.Has(plan.Replace), HasDowntime: r.plan.Downtime != "",
 	}.Warnings()
 }

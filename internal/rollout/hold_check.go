@@ -66,7 +66,7 @@ func (r *run) directClients(old *inventory.Instance) []string {
 
 	for _, raw := range r.seen.Project.Instances {
 		name := raw.Config[app.KeyApp]
-		kind, err := r.Types.Get(raw.Config[app.KeyType])
+		kind, err := r.engine.Types.Get(raw.Config[app.KeyType])
 		isToldToStayAway := err == nil && kind.Type().TracksReplicas() // a proxy gets only the addresses of promoted instances
 		isUser := slices.Contains(slices.Collect(maps.Values(app.Uses(raw.Config))), r.appName)
 		if isUser && !isToldToStayAway && !r.group.hasApp(name) && app.StackOf(raw.Config) == "" {

@@ -35,17 +35,12 @@ func imageRequest(r *run) image.Need {
 const parallelDownloads = 4
 
 // getImages gets the images of a group at the same time. A failure doesn't end the other downloads, because the server would finish them anyway.
-func getImages(first *run, ctx context.Context) error {
-	runs := first.group.runs
-	failures := make([]error, len(runs))
-
-	if err := first.group.tryPortsInToolbox(ctx); err != nil {
-		return err
-	}
+func getImages(g *group, ctx context.Context) error {
+	failures := make([]error, len(g.runs))
 
 	var downloads errgroup.Group
 	downloads.SetLimit(parallelDownloads)
-	for n, r := range runs {
+	for n, r := range g.runs {
 		if r.needsImage() {
 			downloads.Go(func() error {
 				failures[n] = getImage(r.logContext(ctx), r)
@@ -54,11 +49,7 @@ func getImages(first *run, ctx context.Context) error {
 		}
 	}
 	_ = downloads.Wait()
-	if err := cmp.Or(failures...); err != nil {
-		return err
-	}
-	_, err := runStages(ctx, runs, stage[*run]{useImage, sequential})
-	return err
+	return cmp.Or(failures...)
 }
 
 // needsImage is also true if no instance needs the image, but its fingerprint is unknown. Otherwise the state would keep a stale one.
@@ -84,7 +75,7 @@ func useImage(r *run, ctx context.Context) error {
 
 // getImage gets the image for new instances.
 func getImage(ctx context.Context, r *run) error {
-	images := r.images(r.site.Architectures)
+	images := r.engine.images(r.site.Architectures)
 	found, warnings, err := images.Get(ctx, imageRequest(r))
 	if failed := (*image.Error)(nil); errors.As(err, &failed) {
 		f := r.unchangedFailure(ErrImage, failed.Op, failed.Cause)
@@ -109,7 +100,7 @@ func checkImage(ctx context.Context, r *run) (err error) {
 	if n := slices.IndexFunc(problems, func(p inventory.Problem) bool { return p.WarningTitle == "" }); n >= 0 {
 		return r.unchangedFailure(inventory.ErrRefused, "start the rollout", problems[n].Err)
 	}
-	request := container.Inputs{Site: r.site, App: r.want.App, Plan: r.plan, Image: found, ApplyID: r.id, WithoutLog: r.WithoutLogs}
+	request := container.Inputs{Site: r.site, App: r.want.App, Plan: r.plan, Image: found, ApplyID: r.id, WithoutLog: r.engine.WithoutLogs}
 	reportsFirewall := r.want.App.IsService() || r.want.App.Config[app.KeyMonitor] != "" // a stack's isolation depends on it; see package nftables
 	request.HasClients = r.want.HasClients() || reportsFirewall
 	r.containers, err = container.Prepare(ctx, r.Incus, r.instances, request)

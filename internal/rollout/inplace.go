@@ -78,7 +78,7 @@ func (r *run) reload(ctx context.Context, rep *replica, a renderer.App, want pla
 // configureUpstreams writes the addresses of the upstreams to an instance's configuration files. It uses the addresses in keep, or the current
 // addresses if keep is nil.
 func (r *run) configureUpstreams(ctx context.Context, rep *replica, a renderer.App, want plan.Rendered, keep inventory.Upstreams) error {
-	_, err := r.newUpstreams().Configure(ctx, a.Name, rep.next.Name, &traffic.Wanted{App: a, Binding: want.Spec.InPlace.Binding, Keep: keep})
+	_, err := r.engine.newUpstreams().Configure(ctx, a.Name, rep.next.Name, &traffic.Wanted{App: a, Binding: want.Spec.InPlace.Binding, Keep: keep})
 	return err
 }
 

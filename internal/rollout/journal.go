@@ -23,8 +23,8 @@ import (
 // resolveJournal ends the interrupted joint rollout that the App was part of. Unless that rollout was committed, it stops the rollout's instances
 // and restores their data. It locks the rollout's other Apps while it works. keep says whether the discarded data is saved first.
 func (s *scope) resolveJournal(ctx context.Context, seen inventory.App, keep restore.Keeping) (restore.Outcome, error) {
-	others := slices.DeleteFunc(inventory.JournalApps(seen.Journal), s.hasLock) // the rollout's Apps that this operation has not locked
-	locked, whileLocked, release, err := s.lockAll(ctx, others)
+	others := slices.DeleteFunc(inventory.JournalApps(seen.Journal), s.engine.hasLock) // the rollout's Apps that this operation has not locked
+	locked, whileLocked, release, err := s.engine.lockAll(ctx, others)
 	if f := (*Failure)(nil); errors.As(err, &f) {
 		f.Doing, f.App = fmt.Sprintf("take the lock of App %q, to end an interrupted update of both", f.App), s.appName
 		return restore.Outcome{}, f
@@ -151,8 +151,7 @@ func (e *Engine) startActiveInstances(ctx context.Context, wants []plan.Request)
 		return r.router.OpenPorts(ctx)
 	}
 	// First start the Apps that the group depends on, and roll back what earlier applies have left behind.
-	stages := []stage[*run]{{releaseLeftovers, sequential}, {resumeUpstreams, sequential}, {undoLeftovers, once}, {serve, upstreamsFirst}}
-	_, err := runStages(ctx, g.runs, stages...)
+	_, err := runStages(ctx, g, each(sequential, releaseLeftovers), each(sequential, resumeUpstreams), once(undoLeftovers), each(upstreamsFirst, serve))
 	return err
 }
 

@@ -14,8 +14,8 @@ import (
 // rolls back the others.
 
 // undoLeftovers rolls back what earlier applies have left and this apply can't reuse. This frees the names for new instances.
-func undoLeftovers(r *run, ctx context.Context) error {
-	g, needed := r.group, map[*run]bool{}
+func undoLeftovers(g *group, ctx context.Context) error {
+	needed := map[*run]bool{}
 	for _, r := range g.runs {
 		needed[r] = g.needs(r)
 		r.findLeftovers()
@@ -29,9 +29,8 @@ func undoLeftovers(r *run, ctx context.Context) error {
 		}
 		return undoPart((*undo).runRemaining)(r, ctx)
 	}
-	failed, err := runStages(ctx, g.runs, []stage[*run]{
-		{undoPart((*undo).runUntilRestart), reversed}, {resume, upstreamsFirst}, {(*run).freeNames, sequential},
-	}...)
+	failed, err := runStages(ctx, g,
+		each(reversed, undoPart((*undo).runUntilRestart)), each(upstreamsFirst, resume), each(sequential, (*run).freeNames))
 	if err != nil && !errors.As(err, new(*Failure)) {
 		return failed.partwayFailure("undo what an earlier apply left behind", "", err)
 	}

@@ -30,11 +30,10 @@ const (
 	proxyReloadDelay = 3 * time.Second
 )
 
-// closeRoutes marks the listing of each service with plan.Request.ClosesRoutes as closed, and waits until the proxies have dropped its routes. It
-// runs once for the whole group, the Apps that are updated together. first is the rollout of the first of them.
-func closeRoutes(first *run, ctx context.Context) error {
+// closeRoutes marks the listing of each service with plan.Request.ClosesRoutes as closed, and waits until the proxies have dropped its routes.
+func closeRoutes(g *group, ctx context.Context) error {
 	var closed []string
-	for _, r := range first.group.runs {
+	for _, r := range g.runs {
 		if !r.want.ClosesRoutes {
 			continue
 		}
@@ -54,12 +53,12 @@ func closeRoutes(first *run, ctx context.Context) error {
 		return nil
 	}
 
-	for end := first.Clock.Now().Add(closeRoutesTimeout); ; {
-		err := first.confirmRoutesClosed(ctx, closed)
+	for end := g.Clock.Now().Add(closeRoutesTimeout); ; {
+		err := g.confirmRoutesClosed(ctx, closed)
 		if err == nil {
-			return failedTo("close the routes", first.Clock.Sleep(ctx, proxyReloadDelay))
+			return failedTo("close the routes", g.Clock.Sleep(ctx, proxyReloadDelay))
 		}
-		if !first.Clock.Now().Before(end) || first.Clock.Sleep(ctx, retry.BusyDelay) != nil {
+		if !g.Clock.Now().Before(end) || g.Clock.Sleep(ctx, retry.BusyDelay) != nil {
 			return failedTo("close the routes", fmt.Errorf("%w. Apply the homelabops_docker_socket first", err))
 		}
 	}
@@ -81,15 +80,15 @@ func (r *run) writeListing(ctx context.Context, name, description, text string) 
 
 // confirmRoutesClosed returns an error unless every Docker socket agent in the project reports the given replicas as closed. A stopped agent is an
 // error too, because a proxy keeps its last routes while the agent is down.
-func (r *run) confirmRoutesClosed(ctx context.Context, replicas []string) error {
-	project, err := inventory.ReadProject(ctx, r.Incus, inventory.NoStates)
+func (g *group) confirmRoutesClosed(ctx context.Context, replicas []string) error {
+	project, err := inventory.ReadProject(ctx, g.Incus, inventory.NoStates)
 	if err != nil {
 		return err
 	}
 
 	command := slices.Concat([]string{listing.Program, listing.CheckClosed}, replicas)
 	for _, agent := range project.Where(func(raw incus.Instance) bool { return raw.Config[app.KeyDockerSocket] != "" }) {
-		result, err := r.instances.Exec(ctx, agent.Name, incus.ExecPost{Command: command})
+		result, err := g.instances.Exec(ctx, agent.Name, incus.ExecPost{Command: command})
 		if err == nil && result.ExitCode != 0 {
 			err = errors.New(strings.TrimSpace(string(result.Stderr)))
 		}

@@ -81,18 +81,18 @@ func unlessJoint(do func(*run, context.Context) error) func(*run, context.Contex
 }
 
 // startOwnedUpstreams starts the upstreams that this apply has stopped in takeRestorePoint.
-func startOwnedUpstreams(r *run, ctx context.Context) error {
-	if len(r.group.Upstreams) > 0 { // once an upstream runs, its data may differ from the restore point, which a rollback must know
-		r.group.mayHaveRunOnData.Store(true)
+func startOwnedUpstreams(g *group, ctx context.Context) error {
+	if len(g.joint.Upstreams) > 0 { // once an upstream runs, its data may differ from the restore point, which a rollback must know
+		g.joint.mayHaveRunOnData.Store(true)
 	}
-	return r.group.startUpstreams(ctx, r.group.Upstreams)
+	return g.startUpstreams(ctx, g.joint.Upstreams)
 }
 
-// resumeOwnedUpstreams starts the owned upstreams during a rollback. It adds a failure to b.left, the list of what could not be undone, and returns nil so
+// resumeOwnedUpstreams starts the owned upstreams during a rollback. It adds a failure to the list of what could not be undone, and returns nil so
 // that the rollback continues.
-func resumeOwnedUpstreams(b *rollback, ctx context.Context) error {
-	if err := b.group.startUpstreams(ctx, b.group.Upstreams); err != nil {
-		b.left = append(b.left, fmt.Sprintf("Could not %s.", err))
+func resumeOwnedUpstreams(b *groupRollback, ctx context.Context) error {
+	if err := b.startUpstreams(ctx, b.joint.Upstreams); err != nil {
+		b.apps[0].left = append(b.apps[0].left, fmt.Sprintf("Could not %s.", err))
 	}
 	return nil
 }

@@ -155,10 +155,8 @@ func isPartlyDown(apps []Planned) bool {
 
 func (r *run) asPlanned() Planned { return Planned{Want: r.want, Seen: r.seen, Plan: r.plan} }
 
-// takeBaselines sets the baseline of each replica in the group, while the old version still runs. It runs once for the whole group, whose
-// first run is lead.
-func takeBaselines(lead *run, ctx context.Context) error {
-	g := lead.group
+// takeBaselines sets the baseline of each replica in the group, while the old version still runs.
+func takeBaselines(g *group, ctx context.Context) error {
 	if len(g.newInstances()) == 0 {
 		return nil
 	}
@@ -172,8 +170,8 @@ func takeBaselines(lead *run, ctx context.Context) error {
 
 	var probes sync.WaitGroup
 	for _, r := range g.runs {
-		r.checker.PageCheck.Limit = timeout                              // how long a page may keep failing
-		r.checker.PageCheck.Semaphore = lead.checker.PageCheck.Semaphore // one semaphore, so that the group probes one page at a time
+		r.checker.PageCheck.Limit = timeout                                   // how long a page may keep failing
+		r.checker.PageCheck.Semaphore = g.first().checker.PageCheck.Semaphore // one semaphore, so that the group probes one page at a time
 		for _, rep := range r.replicas {
 			probes.Go(func() { rep.next.BaselinePages = r.baselineOf(ctx, rep, isPartlyDown(apps)) })
 		}
@@ -193,8 +191,8 @@ func (r *run) baselineOf(ctx context.Context, rep *replica, partlyDown bool) pag
 		return r.inheritedBaseline(rep)
 	}
 
-	pages := r.pagesToProbe(r.asPlanned(), old, recordedPages(old)).WithRetry() // also request the pages that denied access last time
-	baseline := r.probeOldInstance(ctx, r.asPlanned(), old, pages, partlyDown, retry.ReadBackTimeout)
+	pages := r.engine.pagesToProbe(r.asPlanned(), old, recordedPages(old)).WithRetry() // also request the pages that denied access last time
+	baseline := r.engine.probeOldInstance(ctx, r.asPlanned(), old, pages, partlyDown, retry.ReadBackTimeout)
 	for _, p := range baseline.Broken() {
 		if recordedPages(old).OnPort(p.Port).Works() {
 			r.warn(health.NoPageTitle, "the %s of %s %s before the update, so it can't judge the new version. Look at it yourself.",
@@ -216,11 +214,11 @@ func (r *run) baselineOf(ctx context.Context, rep *replica, partlyDown bool) pag
 // page may then depend on a stack that is not back yet.
 func (r *run) inheritedBaseline(rep *replica) page.Pages {
 	if given := r.want.Start.Pages; given != nil && rep == r.replicas[0] {
-		return r.pagesToProbe(r.asPlanned(), nil, given)
+		return r.engine.pagesToProbe(r.asPlanned(), nil, given)
 	}
 
 	if !slices.ContainsFunc(r.group.newInstances(), func(n newInstance) bool { return n.run.changesBuild(n.rep) }) {
 		return nil
 	}
-	return r.pagesToProbe(r.asPlanned(), nil, page.Parse(r.want.LastRan[rep.Replica.Key].Pages))
+	return r.engine.pagesToProbe(r.asPlanned(), nil, page.Parse(r.want.LastRan[rep.Replica.Key].Pages))
 }

@@ -37,7 +37,7 @@ func (r *run) recordPages(ctx context.Context) {
 // recordPagesOf updates the tag of one replica, unless the tag is known to be up to date.
 func (r *run) recordPagesOf(ctx context.Context, rep *replica) {
 	i := rep.serving()
-	final := r.withOpenPorts(ctx, r.asPlanned(), i, r.finalPages(ctx, rep)).Text()
+	final := r.engine.withOpenPorts(ctx, r.asPlanned(), i, r.finalPages(ctx, rep)).Text()
 
 	// If this rollout has taken a baseline, it may have written that baseline to the tag after i.Config was read. The tag then has one of two values,
 	// and the write can be skipped only if final equals both.
@@ -63,14 +63,14 @@ func (r *run) finalPages(ctx context.Context, rep *replica) (all page.Pages) {
 		known = recordedPages(i)
 	}
 
-	for _, p := range r.pagesToProbe(r.asPlanned(), i, known) {
+	for _, p := range r.engine.pagesToProbe(r.asPlanned(), i, known) {
 		switch response := rep.next.PageResults.Answers.OnPort(p.Port); {
 		case response.Port != 0: // the health gate has a response from this port
 			all = append(all, response)
 		case r.group.pageTimedOut:
 			all = append(all, p)
 		default:
-			all = append(all, r.probePages(ctx, i, page.Pages{p}, retry.PagesTimeout)...)
+			all = append(all, r.engine.probePages(ctx, i, page.Pages{p}, retry.PagesTimeout)...)
 			r.group.pageTimedOut = all.OnPort(p.Port).IsPending() // IsPending: the request is still unanswered
 		}
 	}

@@ -50,7 +50,7 @@ func (e *Engine) pointStoreOn(volumes *volume.Store) *restore.Store {
 	return &restore.Store{Incus: e.Incus, Reader: e.reader(), Types: e.Types, Instances: instances, Volumes: volumes}
 }
 
-func (s *scope) pointStore() *restore.Store { return s.pointStoreOn(s.volumes) }
+func (s *scope) pointStore() *restore.Store { return s.engine.pointStoreOn(s.volumes) }
 
 // plannedAppOf describes a run for package restore.
 func plannedAppOf(r *run) restore.PlannedApp {
@@ -70,35 +70,36 @@ func nextImage(r *run) restore.Next {
 	return restore.Next{Version: r.image.Version, Image: r.want.App.Image, Fingerprint: r.image.Fingerprint, Digest: r.image.Digest}
 }
 
-// planPruning determines which restore points to delete when the rollout ends. It runs once for the whole group.
-func planPruning(r *run, ctx context.Context) (err error) {
+// planPruning determines which restore points to delete when the rollout ends.
+func planPruning(g *group, ctx context.Context) (err error) {
+	r := g.first()
 	isDatabaseCluster := r.plan.Order == plan.Members
 	hasNoData := len(r.want.App.Volumes) == 0 && !r.want.App.SharesRestorePoints()
 	if isDatabaseCluster || hasNoData {
 		return nil
 	}
-	r.group.pruning, err = r.pointStore().PlanPruning(ctx, r.group.plannedApps())
+	g.pruning, err = g.pointStore().PlanPruning(ctx, g.plannedApps())
 	if err != nil {
-		return r.unchangedFailure(nil, "read its restore points", err)
+		return g.unchangedFailure(nil, "read its restore points", err)
 	}
 	return nil
 }
 
 // prune is the stage that prunes restore points after a successful rollout.
-func prune(r *run, ctx context.Context) error { return r.prune(ctx, true) }
+func prune(g *group, ctx context.Context) error { return g.prune(ctx, true) }
 
 // prune deletes the restore points that the group no longer keeps, and their images. succeeded is false after a rollback.
-func (r *run) prune(ctx context.Context, succeeded bool) error {
+func (g *group) prune(ctx context.Context, succeeded bool) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
-	images, err := r.pointStore().Prune(ctx, r.group.pruning, succeeded)
-	r.images(nil).DeleteUnused(ctx, images) // nil: deleting needs no architectures
-	if err != nil && succeeded && !r.want.Prior.New {
-		return r.partwayFailure("delete old restore points", "", err)
+	images, err := g.pointStore().Prune(ctx, g.pruning, succeeded)
+	g.engine.images(nil).DeleteUnused(ctx, images) // nil: deleting needs no architectures
+	if err != nil && succeeded && !g.first().want.Prior.New {
+		return g.partwayFailure("delete old restore points", "", err)
 	}
 	// Only warn: an error would make Terraform taint a new App, or would hide the failure that caused a rollback.
 	if err != nil {
-		r.warn("Cleanup incomplete", "the provider could not delete old restore points: %s.", err)
+		g.warn("Cleanup incomplete", "the provider could not delete old restore points: %s.", err)
 	}
 	return nil
 }

@@ -24,10 +24,10 @@ import (
 // instance from before the update.
 
 // admitNewPorts writes the firewall rules for newly published ports before the new instances start, so that the instances of the update can reach them.
-// Otherwise the rules would be written only after the rollout. It runs once for the whole group.
-func admitNewPorts(lead *run, ctx context.Context) error {
+// Otherwise the rules would be written only after the rollout.
+func admitNewPorts(g *group, ctx context.Context) error {
 	var services []string
-	for _, n := range lead.group.newInstances() {
+	for _, n := range g.newInstances() {
 		ports := n.run.want.App.Ports
 		hasRules := n.rep.inheritsAddress() && slices.Equal(app.PortsOf(n.rep.Current.Config), ports)
 		if !hasRules && len(ports) > 0 && n.run.startsWithPorts(n.rep) {
@@ -38,8 +38,8 @@ func admitNewPorts(lead *run, ctx context.Context) error {
 		return nil
 	}
 
-	return failedTo("admit the new ports", retry.WhileTemporary(ctx, lead.Clock, func() error {
-		return network.AdmitPorts(ctx, lead.Incus, lead.site.Project, services)
+	return failedTo("admit the new ports", retry.WhileTemporary(ctx, g.Clock, func() error {
+		return network.AdmitPorts(ctx, g.Incus, g.first().site.Project, services)
 	}))
 }
 
@@ -122,6 +122,13 @@ func closePortsAgain(b *rollback, ctx context.Context) error {
 	return nil
 }
 
+func closePortsAgainUnlessKept(b *rollback, ctx context.Context) error {
+	if b.want.KeepsRunning {
+		return nil
+	}
+	return closePortsAgain(b, ctx)
+}
+
 // reopenRunning opens the ports of the instances that a rollback doesn't restart, because the old versions may need them to start.
 func reopenRunning(b *rollback, ctx context.Context) error {
 	for _, rep := range b.replicas {
@@ -179,7 +186,7 @@ func (g *group) closedPortsTexts(ctx context.Context) []string {
 
 // othersWithClosedPorts returns the names of the instances outside the group whose clients another update holds back.
 func (g *group) othersWithClosedPorts(ctx context.Context) (names []string) {
-	project, _ := inventory.ReadProject(ctx, g.runs[0].Incus, inventory.NoStates) // after an error, the hint just omits them
+	project, _ := inventory.ReadProject(ctx, g.Incus, inventory.NoStates) // after an error, the hint just omits them
 	for _, raw := range project.Instances {
 		if launcher.ParseHold(raw.Config[launcher.HoldKey]).Blocks && !g.hasApp(raw.Config[app.KeyApp]) {
 			names = append(names, raw.Name)

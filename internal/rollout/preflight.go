@@ -36,7 +36,7 @@ func (e *Engine) Preflight(ctx context.Context, apps ...Planned) (all []inventor
 			all = append(all, p)
 		}
 	}
-	err = planPruning(g.runs[0], ctx)
+	err = planPruning(g, ctx)
 	return slices.Concat(all, container.DockerEnvWarnings(lacking), g.pruning.Warnings()), err
 }
 
@@ -46,7 +46,7 @@ func (r *run) foresee(ctx context.Context) ([]inventory.Problem, error) {
 	if err != nil {
 		return nil, err
 	}
-	found, ofImage, err := r.images(r.site.Architectures).Check(ctx, imageRequest(r))
+	found, ofImage, err := r.engine.images(r.site.Architectures).Check(ctx, imageRequest(r))
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +98,7 @@ func (e *Engine) UnreachableWarnings(ctx context.Context, a Planned) ([]inventor
 	if err != nil {
 		return nil, err
 	}
-	return preflight.ReachProblems(ctx, changeOf(g.runs[0])), nil
+	return preflight.ReachProblems(ctx, changeOf(g.first())), nil
 }
 
 // EstimateDowntime returns the expected downtime of an App, or of the services of a stack. It changes nothing.
@@ -179,7 +179,7 @@ func (r *run) waitForUpstreams(ctx context.Context) error {
 		if !preflight.ConnectsByName(r.kind, r.want.App, r.plan) || r.group.hasApp(name) { // an App of the group goes forward first
 			continue
 		}
-		if r.group.Point.Has(name) { // it may be broken by data that the rollout restores
+		if r.group.joint.Point.Has(name) { // it may be broken by data that the rollout restores
 			continue
 		}
 		r.log(ctx, "wait until upstream "+name+" is healthy", app.StepLogFields())
@@ -199,6 +199,6 @@ func (r *run) waitForUpstreams(ctx context.Context) error {
 func changeOf(r *run) preflight.PlannedChange {
 	return preflight.PlannedChange{
 		Kind: r.kind, Want: r.want, Plan: r.plan, Seen: r.seen, Site: r.site,
-		Incus: r.Incus, Reader: r.reader(), Upstreams: r.newUpstreams(), Volumes: r.volumes, Remotes: r.Remotes,
+		Incus: r.Incus, Reader: r.reader(), Upstreams: r.engine.newUpstreams(), Volumes: r.volumes, Remotes: r.engine.Remotes,
 	}
 }

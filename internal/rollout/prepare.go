@@ -128,7 +128,7 @@ func (r *run) lockExistingVolumes(ctx context.Context) error {
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
-		_, _, release, err := r.lock(ctx, name)
+		_, _, release, err := r.engine.lock(ctx, name)
 		if errors.Is(err, lease.ErrHeld) {
 			f := r.unchangedFailure(inventory.ErrRefused, "start the rollout",
 				fmt.Errorf("another App is attaching the existing volume %q, and both could write to it at the same time", wanted[name]))

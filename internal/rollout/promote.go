@@ -113,7 +113,7 @@ func (r *run) reread(ctx context.Context, rep *replica) error {
 func (r *run) promoteByType(ctx context.Context, rep *replica) error {
 	h := renderer.Handover{
 		App: rep.next.App, Replica: rep.Replica.Key, Generation: rep.Generation,
-		Blue: health.TargetOf(rep.Current), Green: rep.next.Target(), Machine: r.instances, Look: r.Look,
+		Blue: health.TargetOf(rep.Current), Green: rep.next.Target(), Machine: r.instances, Look: r.engine.Look,
 	}
 	if r.members != nil {
 		c, err := r.members.Read(ctx, rep.Replica.Key, rep.next.Name)

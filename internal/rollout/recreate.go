@@ -26,12 +26,10 @@ import (
 // createAll creates the App's new instances, without starting them, while the old ones still serve.
 func createAll(r *run, ctx context.Context) error {
 	g := r.group
-	first := g.newInstances()[0] // the rollout's ID is derived from the group's first new instance, so every App computes the same one
-	g.rolloutID = inventory.GroupTag(first.run.id, first.rep.Instance, first.rep.Generation)
 	for _, rep := range r.replicas {
-		rep.point = g.Point
+		rep.point = g.joint.Point
 		// An added replica is monitored after its promotion (Settle) only if the group already exists, so that there is a version to roll back to.
-		isNewGroup := g.HasNoInstances
+		isNewGroup := g.joint.HasNoInstances
 		if rep.Action == plan.Create && !isNewGroup {
 			rep.Steps.Forward = append(slices.Clip(rep.Steps.Forward), plan.Settle)
 			rep.todo = rep.Steps.All()
@@ -58,21 +56,21 @@ func stopAll(r *run, ctx context.Context) error {
 		if err := r.holdKept(ctx); err != nil {
 			return err
 		}
-		r.group.earlySnapshots.recordExit(ctx, r)
+		r.group.joint.earlySnapshots.recordExit(ctx, r)
 		return nil
 	}
 
-	if len(r.replicas) == 1 && (len(r.turn.Upstreams) > 0 || r.group.earlySnapshots != nil) {
+	if len(r.replicas) == 1 && (len(r.turn.Upstreams) > 0 || r.group.joint.earlySnapshots != nil) {
 		r.replicas[0].onExit = func() {
 			r.turn.RecordReady()
-			r.group.earlySnapshots.recordExit(ctx, r)
+			r.group.joint.earlySnapshots.recordExit(ctx, r)
 		}
 	}
 
 	if err := r.stopInstances(ctx); err != nil {
 		return err
 	}
-	r.group.earlySnapshots.recordExit(ctx, r) // does nothing if earlySnapshots is nil
+	r.group.joint.earlySnapshots.recordExit(ctx, r) // does nothing if earlySnapshots is nil
 	return nil
 }
 
@@ -128,14 +126,14 @@ func renameAll(r *run, ctx context.Context) error {
 // app.KeyHandover.
 func measureHandover(r *run, _ context.Context) error {
 	for _, rep := range r.replicas {
-		r.noteHandover(rep, r.group.downtimeStart)
+		r.noteHandover(rep, r.group.joint.downtimeStart)
 	}
 	return nil
 }
 
 // startAll starts the App's kept instances and then its new ones, and waits for their health gates.
 func startAll(r *run, ctx context.Context) error {
-	r.group.mayHaveRunOnData.Store(true)
+	r.group.joint.mayHaveRunOnData.Store(true)
 	for _, rep := range r.replicas {
 		rep.startsUnchecked = r.isHeldOut(rep)
 		if rep.paused && (rep.Action == plan.Leave || rep.Action == plan.Update) {
@@ -247,7 +245,7 @@ func (r *run) checkAllKept(ctx context.Context) error {
 // program may not reconnect to a service that was stopped.
 func (r *run) checkKept(ctx context.Context, rep *replica) error {
 	stays := rep.Action == plan.Leave || rep.Action == plan.Update || (rep.Action == plan.Start && r.isHeldOut(rep))
-	tookRestorePoint := r.group.mayHaveJournal
+	tookRestorePoint := r.group.joint.mayHaveJournal
 	programHasFinished := r.want.Ended
 	isUnchecked := r.want.KeepsRunning || r.isHeldOut(rep)
 	if !isUnchecked || !tookRestorePoint || !stays || programHasFinished {
@@ -272,14 +270,12 @@ func (r *run) restartKept(ctx context.Context, rep *replica) error {
 	return err
 }
 
-// ifStopping wraps a stage so that it skips the Apps that keep running during the update.
-func ifStopping[App participant](do func(App, context.Context) error) func(App, context.Context) error {
-	return func(a App, ctx context.Context) error {
-		if a.app().want.KeepsRunning {
-			return nil
-		}
-		return do(a, ctx)
+// stopUnlessKept is stopAll for an update that can't touch data, in which the Apps that keep running need not hold back their clients.
+func stopUnlessKept(r *run, ctx context.Context) error {
+	if r.want.KeepsRunning {
+		return nil
 	}
+	return stopAll(r, ctx)
 }
 
 // settleAll runs the remaining steps of the new instances, which monitor them for the settle time.
@@ -294,7 +290,7 @@ func settleAll(r *run, ctx context.Context) error {
 // that still runs and reports the failure. restoreVolumes alone would be slower, because it stops one instance at a time.
 func stopKept(b *rollback, ctx context.Context) error {
 	for _, rep := range b.replicas {
-		tookRestorePoint := b.group.mayHaveJournal
+		tookRestorePoint := b.group.joint.mayHaveJournal
 		if b.want.KeepsRunning && tookRestorePoint && rep.Current != nil {
 			rep.paused = true // restart it, because it may have cached data that the rollback discards
 		}

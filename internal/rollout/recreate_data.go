@@ -24,42 +24,42 @@ import (
 // rep.Current is the old instance and rep.next the new one. A run is the part of the rollout that concerns one App.
 
 // prepareRestorePoint determines the volumes and upstreams of the group's restore point. If the request restores an earlier restore point
-// (g.Target), it also pins each App to the image build recorded there. It runs once for the whole group.
-func prepareRestorePoint(lead *run, ctx context.Context) (err error) {
-	g := lead.group
+// (g.Target), it also pins each App to the image build recorded there.
+func prepareRestorePoint(g *group, ctx context.Context) (err error) {
 	if !g.isJoint() { // the replicas are replaced one by one, so there is no restore point for the whole group
 		return nil
 	}
-	if lead.want.LeavesData() { // no data can change
-		g.Rollout = restore.WithoutPoint(plannedAppOf(lead).Owner())
+	if g.first().want.LeavesData() { // no data can change
+		g.joint.Rollout = restore.WithoutPoint(plannedAppOf(g.first()).Owner())
 		return nil
 	}
 
-	// g.Rollout is embedded, so this sets g.Point, g.Target and g.Upstreams.
-	g.Rollout, err = lead.pointStore().Prepare(ctx, g.plannedApps())
+	g.joint.Rollout, err = g.pointStore().Prepare(ctx, g.plannedApps())
 	if err != nil {
-		return lead.unchangedFailure(nil, "prepare a restore point", err)
+		return g.unchangedFailure(nil, "prepare a restore point", err)
 	}
-	g.Upstreams = slices.DeleteFunc(g.Upstreams, func(a inventory.App) bool { return g.hasApp(a.Name) })
+	g.joint.Upstreams = slices.DeleteFunc(g.joint.Upstreams, func(a inventory.App) bool { return g.hasApp(a.Name) })
 
-	if g.Target == nil {
+	if g.joint.Target == nil {
 		return nil
 	}
 	for _, r := range g.runs {
-		r.plan.RestorePoint = g.Target.Name
-		if saved, _ := g.Target.App(r.appName); saved.Image != "" && r.want.HasImage(saved.Image) { // the image's tag may point to another build by now
+		r.plan.RestorePoint = g.joint.Target.Name
+		if saved, _ := g.joint.Target.App(r.appName); saved.Image != "" && r.want.HasImage(saved.Image) { // the image's tag may point to another build by now
 			r.want.Expected.Fingerprint, r.want.Expected.Digest = saved.Fingerprint, saved.Digest
 		}
 	}
 	return nil
 }
 
-// clearRestorePoint deletes any snapshots that an interrupted apply has left under the name of the new restore point. It also records the start of
-// the downtime, which follows shortly.
-func clearRestorePoint(r *run, ctx context.Context) error {
-	err := r.pointStore().Delete(ctx, r.group.Point)
-	r.group.downtimeStart = r.Clock.Now()
-	return failedTo("prepare restore point "+r.group.Point.Name, err)
+// clearRestorePoint deletes any snapshots that an interrupted apply has left under the name of the new restore point.
+func clearRestorePoint(g *group, ctx context.Context) error {
+	return failedTo("prepare restore point "+g.joint.Point.Name, g.pointStore().Delete(ctx, g.joint.Point))
+}
+
+func startDowntimeClock(g *group, _ context.Context) error {
+	g.joint.downtimeStart = g.Clock.Now()
+	return nil
 }
 
 // adoptFiles moves writable files out of the old instances into volumes, and adds those volumes to the restore point.
@@ -67,16 +67,16 @@ func adoptFiles(r *run, ctx context.Context) error {
 	return r.forEachReplica(ctx, 1, plan.Replace, func(ctx context.Context, rep *replica) error {
 		volumes, err := rep.volumes.AdoptFiles(ctx, rep.Current)
 		for _, v := range volumes {
-			r.group.Point.Include(r.want.App, v)
+			r.group.joint.Point.Include(r.want.App, v)
 		}
 		return failedTo("move its writable files to volumes", err)
 	})
 }
 
 // takeRestorePoint stops the Apps in g.Upstreams, takes the restore point and writes the journal. If the request names an earlier restore point, it then
-// restores that data. It runs once for the whole group.
-func takeRestorePoint(r *run, ctx context.Context) (err error) {
-	g, points := r.group, r.pointStore()
+// restores that data.
+func takeRestorePoint(g *group, ctx context.Context) (err error) {
+	points := g.pointStore()
 
 	// step logs and runs one step, unless an earlier step has failed or the apply is cancelled. A running step is not interrupted, because the
 	// server would continue with it, and a rollback must not overlap with that.
@@ -85,17 +85,17 @@ func takeRestorePoint(r *run, ctx context.Context) (err error) {
 			err = failedTo(text, retry.ExplainCancel(context.Cause(ctx)))
 		}
 		if err == nil {
-			r.log(ctx, text, fields)
+			g.log(ctx, text, fields)
 			err = failedTo(text, uninterrupted(ctx, do))
 		}
 	}
 
-	for _, a := range slices.Backward(g.Upstreams) {
+	for _, a := range slices.Backward(g.joint.Upstreams) {
 		step("stop upstream App "+a.Name, app.StepLogFields(), func(ctx context.Context) error { return points.Stop(ctx, a) })
 	}
 	for _, n := range g.newInstances() {
 		if n.rep.Action == plan.Replace && nextImage(n.run).DiffersFrom(n.rep.Current) {
-			g.Point.SetNextImage(n.run.appName, nextImage(n.run)) // record the image to which the App switches after the restore point
+			g.joint.Point.SetNextImage(n.run.appName, nextImage(n.run)) // record the image to which the App switches after the restore point
 		}
 	}
 	g.recordInheritedBuilds()
@@ -105,23 +105,23 @@ func takeRestorePoint(r *run, ctx context.Context) (err error) {
 	if len(existing) > 0 { // don't show this step for a new stack, where the user expects no restore point
 		logFields = app.StepLogFields()
 	}
-	step("take restore point "+g.Point.Name, logFields, func(ctx context.Context) error {
+	step("take restore point "+g.joint.Point.Name, logFields, func(ctx context.Context) error {
 		// TakeBeside freezes the instances that keep running. It reuses the snapshots that were taken early, unless an instance has run since.
-		return points.TakeBeside(ctx, g.Point, g.volumeUsers(), g.earlySnapshots.result())
+		return points.TakeBeside(ctx, g.joint.Point, g.volumeUsers(), g.joint.earlySnapshots.result())
 	})
 
 	// The journal is stored on the instance that starts first, so that an upstream has it even if the App's own node is offline.
-	step("record how to return to restore point "+g.Point.Name, nil, func(ctx context.Context) error {
+	step("record how to return to restore point "+g.joint.Point.Name, nil, func(ctx context.Context) error {
 		journal := g.journal()
-		journal.Disks = g.disksToReset
-		g.mayHaveJournal = true
-		g.mayHaveRunOnData.Store(journal.IsDataInUse) // IsDataInUse: an instance keeps running on the data
+		journal.Disks = g.joint.disksToReset
+		g.joint.mayHaveJournal = true
+		g.joint.mayHaveRunOnData.Store(journal.IsDataInUse) // IsDataInUse: an instance keeps running on the data
 		firstToStart := append(existing, added...)[0]
 		return points.OpenJournal(ctx, firstToStart, journal)
 	})
-	if g.Target != nil {
-		step("restore the data from restore point "+g.Target.Name, app.StepLogFields(), func(ctx context.Context) error {
-			return points.Restore(ctx, *g.Target, g.VolumesToRestore)
+	if g.joint.Target != nil {
+		step("restore the data from restore point "+g.joint.Target.Name, app.StepLogFields(), func(ctx context.Context) error {
+			return points.Restore(ctx, *g.joint.Target, g.joint.VolumesToRestore)
 		})
 	}
 	return err
@@ -132,16 +132,16 @@ func takeRestorePoint(r *run, ctx context.Context) (err error) {
 func (g *group) recordInheritedBuilds() {
 	inheriting := slices.DeleteFunc(g.newInstances(), func(n newInstance) bool {
 		_, known := n.run.want.LastRan[n.rep.Replica.Key]
-		return !known || g.Point.Has(n.run.appName)
+		return !known || g.joint.Point.Has(n.run.appName)
 	})
 	if !slices.ContainsFunc(inheriting, func(n newInstance) bool { return n.run.changesBuild(n.rep) }) {
 		return
 	}
 
 	for _, n := range inheriting {
-		g.Point.AddInheritedApp(n.run.appName, n.run.want.LastRan[n.rep.Replica.Key])
+		g.joint.Point.AddInheritedApp(n.run.appName, n.run.want.LastRan[n.rep.Replica.Key])
 		if n.run.changesBuild(n.rep) {
-			g.Point.SetNextImage(n.run.appName, nextImage(n.run))
+			g.joint.Point.SetNextImage(n.run.appName, nextImage(n.run))
 		}
 	}
 }
@@ -155,7 +155,7 @@ func (r *run) changesBuild(rep *replica) bool {
 // instanceNames returns the names of the existing instances that the rollout stops, and of the new instances that it adds without replacing any.
 // Both lists are in start order.
 func (g *group) instanceNames() (existing, added []string) {
-	for _, a := range g.Upstreams {
+	for _, a := range g.joint.Upstreams {
 		for _, key := range a.Keys() {
 			existing = append(existing, a.Replicas[key].Active.Name)
 		}
@@ -187,8 +187,8 @@ func (g *group) volumeUsers() (u restore.Users) {
 
 // journal returns the record from which this or a later apply can roll back the group's data.
 func (g *group) journal() restore.Journal {
-	j := restore.Journal{Point: g.Point, RolloutID: g.rolloutID, Images: map[string]string{}, IsDataInUse: len(g.volumeUsers().Running) > 0}
-	for _, a := range g.Upstreams {
+	j := restore.Journal{Point: g.joint.Point, RolloutID: g.rolloutID, Images: map[string]string{}, IsDataInUse: len(g.volumeUsers().Running) > 0}
+	for _, a := range g.joint.Upstreams {
 		j.Apps = append(j.Apps, a.Name)
 	}
 	for _, r := range g.runs {
@@ -240,32 +240,31 @@ func (g *group) mayMixUserIDs() bool {
 }
 
 // closeJournal removes the journal of a committed rollout. It must run before any instance is deleted.
-func closeJournal(r *run, ctx context.Context) error {
+func closeJournal(g *group, ctx context.Context) error {
 	err := uninterrupted(ctx, func(ctx context.Context) error {
-		return retry.WhileTemporary(ctx, r.Clock, func() error { return r.pointStore().CloseJournal(ctx, r.appName) })
+		return retry.WhileTemporary(ctx, g.Clock, func() error { return g.pointStore().CloseJournal(ctx, g.appName) })
 	})
 	if err != nil {
-		return r.partwayFailure("record the end of the rollout", "", err)
+		return g.partwayFailure("record the end of the rollout", "", err)
 	}
 	return nil
 }
 
 // preserveFailedData records in the journal that the rollback must save the current data as a restore point, if any instance has run on that data.
 // The user may have let clients in early, and even a version without clients can have fetched something that exists nowhere else, such as mail.
-func preserveFailedData(b *rollback, ctx context.Context) error {
-	g := b.group
+func preserveFailedData(b *groupRollback, ctx context.Context) error {
 	// The data is saved unless no instance has run on it, the user has set keep_failed_data = false, or the failed version has run on a copy on
 	// another node, which is kept anyway. Served says that clients may have reached that version, and Joint that a journal restores the data.
 	failed := restore.FailedRun{
-		HasRun: g.mayHaveRunOnData.Load(), UserDiscards: b.want.Rollout.DiscardsFailedData, Served: true, Joint: true,
-		Inherited: g.HasNoInstances, // no App had an instance, so any existing data was left by a deleted App or stack
+		HasRun: b.joint.mayHaveRunOnData.Load(), UserDiscards: b.first().want.Rollout.DiscardsFailedData, Served: true, Joint: true,
+		Inherited: b.joint.HasNoInstances, // no App had an instance, so any existing data was left by a deleted App or stack
 	}
 	if restore.DecideFailedData(failed) != restore.SaveFailedData {
 		return nil
 	}
 
 	var failing []restore.Failing
-	for _, n := range g.newInstances() {
+	for _, n := range b.newInstances() {
 		next, err := n.startedInstance(ctx)
 		if err != nil {
 			return b.notBegun(err)
@@ -282,15 +281,15 @@ func preserveFailedData(b *rollback, ctx context.Context) error {
 	}
 
 	// p describes the restore point for the failed data. RecordServed only notes it in the journal, and restoreVolumes takes it.
-	p := b.pointStore().AfterFailure(g.Point, failing...)
-	if g.HasNoInstances { // save only the volumes that existed before, because a failed creation deletes the others
-		p.Volumes = g.PriorVolumes
+	p := b.pointStore().AfterFailure(b.joint.Point, failing...)
+	if b.joint.HasNoInstances { // save only the volumes that existed before, because a failed creation deletes the others
+		p.Volumes = b.joint.PriorVolumes
 	}
 	if len(p.Volumes) == 0 {
 		return nil
 	}
 
-	g.failedDataPoint = p.Name
+	b.joint.failedDataPoint = p.Name
 	return b.notBegun(retry.WhileTemporary(ctx, b.Clock, func() error { return b.pointStore().RecordServed(ctx, b.appName, p) }))
 }
 
@@ -312,7 +311,7 @@ func (n newInstance) startedInstance(ctx context.Context) (next *inventory.Insta
 }
 
 // restoreVolumes resets all volumes to the restore point during a rollback, if the journal shows that they may have changed.
-func restoreVolumes(b *rollback, ctx context.Context) error {
+func restoreVolumes(b *groupRollback, ctx context.Context) error {
 	var restored restore.Outcome
 	err := retry.WhileTemporary(ctx, b.Clock, func() error {
 		// KeepNoted saves the current data first only if preserveFailedData has asked for that.
@@ -327,20 +326,20 @@ func restoreVolumes(b *rollback, ctx context.Context) error {
 	switch f := b.reason; {
 	case err != nil && !errors.Is(err, lease.ErrLost):
 		f.Kind, f.Advice = ErrRollbackFailed, adviceOnRestore(err)
-		f.Now = append(f.Now, fmt.Sprintf("The data could not be returned to restore point %s: %s.", b.group.Point.Name, err),
+		f.Now = append(f.Now, fmt.Sprintf("The data could not be returned to restore point %s: %s.", b.joint.Point.Name, err),
 			"The old version was not started on this data. The restore point is kept, and the next apply continues the rollback.")
 		return f
 	case err == nil && len(restored.Restored) > 0:
-		f.Now = append(f.Now, b.group.dataTexts(restored)...)
-		b.group.dataRestored = true
+		f.Now = append(f.Now, b.dataTexts(restored)...)
+		b.joint.dataRestored = true
 	}
 	return err
 }
 
 // deleteRestorePoint deletes the restore point at the end of a rollback. A failure is only logged.
-func deleteRestorePoint(b *rollback, ctx context.Context) error {
-	if err := b.pointStore().Delete(ctx, b.group.Point); err != nil {
-		b.log(ctx, "could not delete restore point "+b.group.Point.Name+"; the next apply does", map[string]any{"error": err.Error()})
+func deleteRestorePoint(b *groupRollback, ctx context.Context) error {
+	if err := b.pointStore().Delete(ctx, b.joint.Point); err != nil {
+		b.log(ctx, "could not delete restore point "+b.joint.Point.Name+"; the next apply does", map[string]any{"error": err.Error()})
 	}
 	return nil
 }

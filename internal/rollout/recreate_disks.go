@@ -20,7 +20,7 @@ func chooseDisksToReset(r *run, ctx context.Context) error {
 
 	for _, i := range r.stayingInstances() {
 		if r.want.RootDisk == plan.ResetDisk || r.hasQuickSnapshots(ctx, i.Devices) {
-			r.group.disksToReset = append(r.group.disksToReset, i.Name)
+			r.group.joint.disksToReset = append(r.group.joint.disksToReset, i.Name)
 		}
 	}
 	return nil

@@ -37,12 +37,12 @@ func TestWhichRootDisksARollbackResets(t *testing.T) {
 		{"only a volume is on a quick pool", plan.ResetDiskIfQuick, plan.Leave, only(map[string]string{"type": "disk", "path": "/data", "pool": quick}), false},
 		{"only another device has that path", plan.ResetDiskIfQuick, plan.Leave, only(map[string]string{"type": "unix-char", "path": "/"}), false},
 	} {
-		r := &run{scope: &scope{Engine: &Engine{Incus: client}}, group: &group{}}
+		r := &run{scope: &scope{Incus: client}, group: &group{}}
 		r.want.RootDisk = c.wish
 		r.plan.Tasks = []plan.Task{{Action: c.action, Current: c.instance}}
 
-		if err := chooseDisksToReset(r, t.Context()); err != nil || (len(r.group.disksToReset) > 0) != c.isReset {
-			t.Errorf("%s: it resets %q: %v", c.what, r.group.disksToReset, err)
+		if err := chooseDisksToReset(r, t.Context()); err != nil || (len(r.group.joint.disksToReset) > 0) != c.isReset {
+			t.Errorf("%s: it resets %q: %v", c.what, r.group.joint.disksToReset, err)
 		}
 	}
 }

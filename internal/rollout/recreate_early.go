@@ -24,16 +24,15 @@ type earlySnapshots struct {
 
 // enableEarlySnapshots turns on early snapshots for a stack, unless its volumes are block devices or may still change before the restore point is
 // taken.
-func enableEarlySnapshots(lead *run, _ context.Context) error {
-	g := lead.group
+func enableEarlySnapshots(g *group, _ context.Context) error {
 	// To snapshot a block device, Incus freezes the file system mounted at its path, which a concurrent stop would unmount.
-	onBlocks := slices.ContainsFunc(g.Point.Volumes, func(v restore.Volume) bool { return fleet.Find(lead.site.Pools, v.Pool).OnBlockDevices() })
-	isStackWithVolumes := lead.want.App.IsService() && len(g.Point.Volumes) > 0
+	onBlocks := slices.ContainsFunc(g.joint.Point.Volumes, func(v restore.Volume) bool { return fleet.Find(g.first().site.Pools, v.Pool).OnBlockDevices() })
+	isStackWithVolumes := g.first().want.App.IsService() && len(g.joint.Point.Volumes) > 0
 	if !isStackWithVolumes || onBlocks || slices.ContainsFunc(g.newInstances(), newInstance.changesVolumes) {
 		return nil
 	}
 
-	g.earlySnapshots = &earlySnapshots{
+	g.joint.earlySnapshots = &earlySnapshots{
 		users:   g.volumeUsers(),
 		awaited: slices.Clone(g.runs),
 	}
@@ -61,7 +60,7 @@ func (e *earlySnapshots) recordExit(ctx context.Context, r *run) {
 	e.awaited = slices.DeleteFunc(e.awaited, func(other *run) bool { return other == r })
 	if isLast && ctx.Err() == nil {
 		_ = uninterrupted(ctx, func(ctx context.Context) error {
-			e.taken = r.pointStore().TakeEarly(ctx, r.group.Point, e.users) // takeRestorePoint reuses these snapshots
+			e.taken = r.pointStore().TakeEarly(ctx, r.group.joint.Point, e.users) // takeRestorePoint reuses these snapshots
 			return nil
 		})
 	}

@@ -37,9 +37,6 @@ func (r *run) findVolumesToClone(ctx context.Context) error {
 // formNewCluster creates the new cluster next to the old one. Other applies and dependent Apps treat its members as candidates, which may still
 // be discarded, until writeCommitTag has committed the return.
 func formNewCluster(r *run, ctx context.Context) error {
-	first := r.replicas[0]
-	// The new members are tagged with this ID, so that a single write can commit them all.
-	r.group.rolloutID = inventory.GroupTag(r.id, first.Instance, first.Generation)
 	return r.form(ctx)
 }
 

@@ -200,7 +200,7 @@ func (r *run) readBack(ctx context.Context) (inventory.App, error) {
 	ctx, stop := retry.Detached(ctx, retry.ReadBackTimeout)
 	defer stop()
 	for {
-		a, err := r.Observe(ctx, r.want.App.Name, r.lastKnown())
+		a, err := r.engine.Observe(ctx, r.want.App.Name, r.lastKnown())
 		if err == nil || r.Clock.Sleep(ctx, retry.RetryDelay) != nil {
 			return a, err
 		}

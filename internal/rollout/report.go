@@ -271,11 +271,11 @@ func (b *rollback) upstreamDataTexts(ctx context.Context, kind error) []string {
 	}
 	ctx, stop := context.WithTimeout(ctx, retry.ShortCheckTimeout)
 	defer stop()
-	stores, err := b.newUpstreams().WithData(ctx, b.want.App)
+	stores, err := b.engine.newUpstreams().WithData(ctx, b.want.App)
 	if err != nil {
 		stores = b.want.App.Named() // assume that all upstreams have data
 	}
-	if stores = slices.DeleteFunc(stores, b.group.Point.Has); len(stores) == 0 { // the restore point covers them all
+	if stores = slices.DeleteFunc(stores, b.group.joint.Point.Has); len(stores) == 0 { // the restore point covers them all
 		return nil
 	}
 	return []string{"The " + preflight.DescribeDataOf(stores) + " was not rolled back. If the new version has migrated it, restore it from a backup."}

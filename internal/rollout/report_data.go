@@ -32,8 +32,8 @@ func (g *group) dataTexts(done restore.Outcome) (all []string) {
 	}
 	all = append(all, fmt.Sprintf("%s of %s is as it was before this apply.", subject, inventory.Joined(restored)))
 	all = append(all, g.diskTexts(done.ResetDisks)...)
-	if g.failedDataPoint != "" {
-		all = append(all, restore.KeptText(g.failedDataPoint))
+	if g.joint.failedDataPoint != "" {
+		all = append(all, restore.KeptText(g.joint.failedDataPoint))
 	}
 	return all
 }
@@ -41,7 +41,7 @@ func (g *group) dataTexts(done restore.Outcome) (all []string) {
 // outsideData returns the names of the data that the group can write to, but that is not in its restore point: excluded volumes, the data of other
 // stacks, shared storage, and disks given as devices.
 func (g *group) outsideData() []string {
-	outside := slices.Clone(g.ExcludedVolumes)
+	outside := slices.Clone(g.joint.ExcludedVolumes)
 	for _, r := range g.runs {
 		dataOfOtherStacks := r.want.Neighbours.Stores
 		outside = slices.Concat(outside, dataOfOtherStacks, r.want.App.Container.Options.WrittenShares())
@@ -90,7 +90,7 @@ func (g *group) diskTexts(reset []string) (all []string) {
 func neighbourTexts(all []*rollback) []string {
 	g := all[0].group
 	hasRestoredAnyReplica := func(b *rollback) bool { return slices.ContainsFunc(b.undos, (*undo).hasRestoredVolumes) }
-	if g.dataRestored || slices.ContainsFunc(all, hasRestoredAnyReplica) {
+	if g.joint.dataRestored || slices.ContainsFunc(all, hasRestoredAnyReplica) {
 		return g.lostWritesTexts()
 	}
 

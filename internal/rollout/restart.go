@@ -337,7 +337,7 @@ func (r *run) restartFailure(ctx context.Context, rep *replica, cause error, don
 
 	if !wasCancelled {
 		f.Output = r.outputOf(ctx, rep.Instance, cause)
-		f.Advice = "Fix the cause, and restart it again. " + r.logAdvice(rep.Instance)
+		f.Advice = "Fix the cause, and restart it again. " + r.engine.logAdvice(rep.Instance)
 	}
 	return f
 }

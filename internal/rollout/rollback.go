@@ -19,7 +19,7 @@ import (
 
 // back undoes a failed rollout in all Apps: replicas return to their old instances, and new instances are deleted. The returned Failure
 // says what runs now, and what could not be undone.
-func (g *group) back(ctx context.Context, stages []stage[*rollback], failed *run, cause error) error {
+func (g *group) back(ctx context.Context, stages []stage[*groupRollback], failed *run, cause error) error {
 	goesBack, inPlace := failed.goesBack(ctx, cause)
 	ctx, stop := retry.Detached(failed.logContext(ctx), retry.CleanupTimeout)
 	defer stop()
@@ -27,7 +27,7 @@ func (g *group) back(ctx context.Context, stages []stage[*rollback], failed *run
 	if broken, is := errors.AsType[health.PageError](cause); is {
 		failed.explainPage(ctx, failure, broken)
 	}
-	switch lost := errors.Join(failed.lostLock(ctx), cause); {
+	switch lost := errors.Join(failed.engine.lostLock(ctx), cause); {
 	case errors.Is(lost, lease.ErrLost): // an error from the App type may not wrap it
 		return failed.lost(failure, lost)
 	case !goesBack:
@@ -38,9 +38,9 @@ func (g *group) back(ctx context.Context, stages []stage[*rollback], failed *run
 	failed.log(ctx, fmt.Sprintf("roll back: could not %s: %s", failure.Doing, failure.Cause), app.Step(fmt.Sprint("failed: ", failure.Cause)))
 	var all []*rollback
 	for _, r := range g.runs {
-		all = append(all, &rollback{run: r, reason: failure, inPlace: inPlace})
+		all = append(all, &rollback{run: r, inPlace: inPlace})
 	}
-	if _, err := runStages(ctx, all, stages...); errors.Is(err, failure) {
+	if _, err := runStages(ctx, &groupRollback{group: g, apps: all, reason: failure}, stages...); errors.Is(err, failure) {
 		return failure
 	} else if err != nil {
 		return failed.lost(failure, err)
@@ -56,7 +56,7 @@ func (g *group) back(ctx context.Context, stages []stage[*rollback], failed *run
 	}
 	ends.Wait()
 	reopenRoutes(ctx, all)
-	_ = g.runs[0].prune(ctx, false) // it only warns
+	_ = g.prune(ctx, false) // it only warns
 	return addOutcomes(ctx, failure, all)
 }
 
@@ -94,10 +94,16 @@ func (r *run) keepFailed(ctx context.Context, failure *Failure) error {
 	return failure
 }
 
+// groupRollback takes a group back after a failure.
+type groupRollback struct {
+	*group
+	apps   []*rollback // in the order of group.runs
+	reason *Failure    // a stage returns it if the rollback can't go on
+}
+
 // rollback takes one App back after a failure.
 type rollback struct {
 	*run
-	reason  *Failure // a stage returns it if the rollback can't go on
 	inPlace bool     // changes in place are undone too
 	undos   []*undo  // the last replica first
 	unseen  []*undo  // those whose instances have not been read yet
@@ -105,7 +111,7 @@ type rollback struct {
 }
 
 // notBegun returns the Failure for an error before the first change of a rollback; nil if err is nil.
-func (b *rollback) notBegun(err error) error {
+func (b *groupRollback) notBegun(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -169,7 +175,7 @@ func (b *rollback) begin(ctx context.Context) {
 // keepsDataOf reports whether the rollback first keeps what a replica's new instance has written.
 func (r *run) keepsDataOf(rep *replica) bool {
 	if r.plan.Joint {
-		return r.group.failedDataPoint != "" // preserveFailedData has decided for the whole group
+		return r.group.joint.failedDataPoint != "" // preserveFailedData has decided for the whole group
 	}
 
 	hasEarlierData := len(rep.found.Volumes) > 0

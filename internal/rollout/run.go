@@ -100,7 +100,7 @@ func (r *run) newMembers() *members.Cluster {
 	}
 	return &members.Cluster{
 		Type: kind, Want: r.want, Plan: r.plan, Seen: r.seen,
-		Reader: r.reader(), Instances: r.instances, Volumes: r.volumes, Router: r.router, Checker: r.checker, Prober: r.Look,
+		Reader: r.reader(), Instances: r.instances, Volumes: r.volumes, Router: r.router, Checker: r.checker, Prober: r.engine.Look,
 		Clock: r.Clock, Log: r.log, Warn: r.warn, LastKnown: r.lastKnown,
 	}
 }
@@ -150,7 +150,7 @@ func (r *run) deleteImages(ctx context.Context, before, after inventory.App) {
 
 	ofPoints, _ := r.pointStore().ImagesOf(ctx, after) // the search finds the rest
 	maps.DeleteFunc(unused, func(fingerprint string, _ bool) bool { return ofPoints[fingerprint] })
-	r.images(nil).DeleteUnused(ctx, unused)
+	r.engine.images(nil).DeleteUnused(ctx, unused)
 }
 
 // createsApp reports whether the App is new: it is not in Terraform's state, and no earlier apply has promoted any of its instances.

@@ -8,13 +8,18 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
 // scope holds what one operation on one App needs, whether it is an apply or a destroy: the clients that change the App, and the warnings and
 // downtimes collected for the user.
 type scope struct {
-	*Engine
+	engine *Engine
+	Incus  Incus
+	Clock  retry.Clock
+
 	appName   string // the App's name
 	instances *instance.Client
 	volumes   *volume.Store
@@ -26,10 +31,16 @@ type scope struct {
 }
 
 func (e *Engine) newScope(name string) *scope {
-	s := &scope{Engine: e, appName: name, instances: e.Instances()}
+	s := &scope{engine: e, Incus: e.Incus, Clock: e.Clock, appName: name, instances: e.Instances()}
 	s.instances.Warn = s.warn
 	return s
 }
+
+func (s *scope) log(ctx context.Context, message string, fields map[string]any) {
+	s.engine.log(ctx, message, fields)
+}
+
+func (s *scope) reader() inventory.Reader { return s.engine.reader() }
 
 // completedAnywayTitle is the title of the warning that a rollout was completed although the apply was cancelled.
 const completedAnywayTitle = "Completed although cancelled"

@@ -2,7 +2,6 @@ package rollout
 
 import (
 	"context"
-	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/sockets"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/schedule"
@@ -10,23 +9,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// A strategy (strategy.go) is a list of stages. Each stage applies one function to the Apps of a group in a given order, and ends before the next
-// stage begins. This file runs stages, using package schedule for the ordering.
+// A strategy (strategy.go) is a list of stages. Each stage ends before the next one begins. It either acts once on the whole group, or on each of its
+// Apps in an order of package schedule.
 
-// participant is the state of one App that a stage works on: a *run during the rollout, or a *rollback while it is undone.
-type participant interface{ app() *run }
-
-func (r *run) app() *run { return r }
-
-// stage is a function to call for the Apps of a group, and the order in which to call it.
-type stage[App participant] struct {
-	do    func(App, context.Context) error
-	order schedule.Order
-}
+// stage acts on a *group, or during a rollback on a *groupRollback. After an error, it returns the App under which that is reported.
+type stage[Group any] func(context.Context, Group) (failed *run, err error)
 
 // Short names for the orders, which keep the tables in strategy.go readable. An upstream is an App that another App depends on.
 const (
-	once            = schedule.Once             // only for the first App, on behalf of the whole group
 	sequential      = schedule.InTurn           // one App after another
 	reversed        = schedule.Backward         // one App after another, starting with the last
 	continueOnError = schedule.Regardless       // like sequential, but a failure doesn't end the stage
@@ -35,31 +25,49 @@ const (
 	upstreamsLast   = schedule.AgainstUpstreams // each App waits for the Apps that depend on it
 )
 
-// runStages runs stages until one fails, and returns the App for which it failed. A stage may replace elements of apps, and the following stages
-// then see the replacements.
-func runStages[App participant](ctx context.Context, apps []App, stages ...stage[App]) (*run, error) {
+// once returns a stage that acts on the whole group.
+func once[Group interface{ first() *run }](do func(Group, context.Context) error) stage[Group] {
+	return func(ctx context.Context, g Group) (*run, error) { return g.first(), do(g, g.first().logContext(ctx)) }
+}
+
+// each returns a stage that acts on each App.
+func each(order schedule.Order, do func(*run, context.Context) error) stage[*group] {
+	return func(ctx context.Context, g *group) (*run, error) {
+		return g.forEachApp(ctx, order, func(ctx context.Context, n int) error { return do(g.runs[n], ctx) })
+	}
+}
+
+// eachBack returns a stage of a rollback that acts on each App.
+func eachBack(order schedule.Order, do func(*rollback, context.Context) error) stage[*groupRollback] {
+	return func(ctx context.Context, b *groupRollback) (*run, error) {
+		return b.forEachApp(ctx, order, func(ctx context.Context, n int) error { return do(b.apps[n], ctx) })
+	}
+}
+
+// runStages runs stages until one fails, and returns the App for which it failed.
+func runStages[Group any](ctx context.Context, g Group, stages ...stage[Group]) (*run, error) {
 	for _, s := range stages {
-		if failed, err := s.runFor(ctx, slices.Clone(apps)); err != nil {
+		if failed, err := s(ctx, g); err != nil {
 			return failed, err
 		}
 	}
 	return nil, nil
 }
 
-// runFor runs the stage for apps. The returned App is the one that failed, and is meaningful only if there is an error.
-func (s stage[App]) runFor(ctx context.Context, apps []App) (*run, error) {
-	var entries []*schedule.App // from newScheduleEntry
-	for _, a := range apps {
-		entries = append(entries, a.app().turn)
+// forEachApp calls do with the index of each App. The returned App is meaningful only if there is an error.
+func (g *group) forEachApp(ctx context.Context, order schedule.Order, do func(ctx context.Context, n int) error) (*run, error) {
+	var entries []*schedule.App
+	for _, r := range g.runs {
+		entries = append(entries, r.turn)
 	}
 
-	failed, err := s.order.Run(ctx, entries, func(ctx context.Context, n int) error {
-		if cause := context.Cause(ctx); cause != nil && s.order.IsConcurrent(len(apps)) {
+	failed, err := order.Run(ctx, entries, func(ctx context.Context, n int) error {
+		if cause := context.Cause(ctx); cause != nil && order.IsConcurrent(len(entries)) {
 			return failedTo("continue the rollout", retry.ExplainCancel(cause))
 		}
-		return s.do(apps[n], apps[n].app().logContext(ctx))
+		return do(g.runs[n].logContext(ctx), n)
 	})
-	return apps[failed].app(), err
+	return g.runs[failed], err
 }
 
 // newScheduleEntry describes an App and its dependencies for package schedule.

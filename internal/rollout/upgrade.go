@@ -67,7 +67,7 @@ func commitUpgrade(r *run, ctx context.Context) error {
 	r.group.upgrade = nil
 	err := retry.WhileTemporary(ctx, r.Clock, func() error { return r.takeCommit(ctx, writer) })
 	if err == nil {
-		r, err = r.planAgain(ctx)
+		err = r.planAgain(ctx)
 	}
 	if err != nil {
 		return r.partwayFailure("finish the major upgrade", writer.next.Name, err)
@@ -76,8 +76,8 @@ func commitUpgrade(r *run, ctx context.Context) error {
 }
 
 // undoUpgrade undoes a major upgrade that has failed before clients could connect to the new version. It ends the rollback.
-func undoUpgrade(b *rollback, ctx context.Context) error {
-	u, failure := b.group.upgrade, b.reason
+func undoUpgrade(b *groupRollback, ctx context.Context) error {
+	u, failure := b.upgrade, b.reason
 	rep := u.writer
 	failure.UsualAdvice = fixAndApply
 	err := retry.WhileTemporary(ctx, b.Clock, func() error {
@@ -130,7 +130,7 @@ func resolveUpgrade(r *run, ctx context.Context) error {
 	}
 	err := a.Resolve(ctx)
 	if err == nil {
-		r, err = r.planAgain(ctx)
+		err = r.planAgain(ctx)
 	}
 	if err == nil && r.plan.Strategy == plan.Refused {
 		err = fmt.Errorf("%w: %s", inventory.ErrRefused, r.plan.Reason)
@@ -141,31 +141,34 @@ func resolveUpgrade(r *run, ctx context.Context) error {
 	return nil
 }
 
-// planAgain reads the App again, and gives the group a run for the rest. New instances keep the generations and nodes of the previous plan. After
-// an error, it returns r.
-func (r *run) planAgain(ctx context.Context) (*run, error) {
-	next, nodes := *r, map[string]string{}
-	next.want.Prior.Generations = map[string]int{}
-	maps.Copy(next.want.Prior.Generations, r.want.Prior.Generations)
+// planAgain reads the App again, and continues the run with a plan for the rest. New instances keep the generations and nodes of the previous plan.
+func (r *run) planAgain(ctx context.Context) error {
+	want, nodes := r.want, map[string]string{}
+	want.Prior.Generations = map[string]int{}
+	maps.Copy(want.Prior.Generations, r.want.Prior.Generations)
 	for _, rep := range r.replicas {
 		nodes[rep.Replica.Key] = rep.node
 		if rep.Action == plan.Replace {
-			next.want.Prior.Generations[rep.Replica.Key] = rep.Generation - 1
+			want.Prior.Generations[rep.Replica.Key] = rep.Generation - 1
 		}
 	}
-	var err error
-	next.seen, err = r.Observe(ctx, r.appName, r.seen)
-	if err == nil {
-		next.plan, err = plan.Of(r.kind, next.want, next.seen)
-	}
+
+	seen, err := r.engine.Observe(ctx, r.appName, r.seen)
 	if err != nil {
-		return r, err
+		return err
 	}
-	r.router.SetObservedApp(next.seen)
-	next.members = next.newMembers()
-	next.addReplicas(nodes)
-	r.group.runs[0] = &next
-	return &next, nil
+	rest, err := plan.Of(r.kind, want, seen)
+	if err != nil {
+		return err
+	}
+
+	r.want = want
+	r.seen = seen
+	r.plan = rest
+	r.router.SetObservedApp(seen)
+	r.members = r.newMembers()
+	r.addReplicas(nodes)
+	return nil
 }
 
 // acceptClients reconfigures the new instance to accept clients. After an interruption, the next apply does this as an in-place update.

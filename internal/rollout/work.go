@@ -15,11 +15,9 @@ import (
 // A new version may be unhealthy for a long time because it is migrating its data. To tell that from a hang, package work measures the activity of a
 // group's instances, and a health gate can extend its default deadline while they are busy. This file sets up that measurement.
 
-// setUpWorkMeter connects one activity meter to the health gates of the group's Apps, except for Apps whose deadline the user has set explicitly. It
-// runs once for the whole group.
-func setUpWorkMeter(lead *run, ctx context.Context) error {
-	g := lead.group
-	meter := work.NewMeter(lead.Incus, lead.Clock, g.meteredInstances, lead.instances.LoggedOutput)
+// setUpWorkMeter connects one activity meter to the health gates of the group's Apps, except for Apps whose deadline the user has set explicitly.
+func setUpWorkMeter(g *group, ctx context.Context) error {
+	meter := work.NewMeter(g.Incus, g.Clock, g.meteredInstances, g.instances.LoggedOutput)
 	usesOutsideData := slices.ContainsFunc(g.runs, func(r *run) bool { return r.want.UsesOutsideData() })
 	signs := func(ctx context.Context) verdict.Work {
 		found := meter.Signs(ctx)
@@ -33,15 +31,14 @@ func setUpWorkMeter(lead *run, ctx context.Context) error {
 			g.workMeter = meter
 		}
 	}
-	return sampleBaselineWork(lead, ctx)
+	return sampleBaselineWork(g, ctx)
 }
 
 // sampleBaselineWork measures the activity of the old instances, so that a service that is always writing is not mistaken for a migration.
-func sampleBaselineWork(lead *run, ctx context.Context) error {
-	g := lead.group
+func sampleBaselineWork(g *group, ctx context.Context) error {
 	if g.workMeter != nil && len(g.newInstances()) > 0 {
 		includeAll := func(*run, incus.Instance) bool { return true }
-		g.workMeter.SampleBefore(ctx, g.runningIn(lead.seen.Project, includeAll))
+		g.workMeter.SampleBefore(ctx, g.runningIn(g.first().seen.Project, includeAll))
 	}
 	return nil
 }
@@ -49,7 +46,7 @@ func sampleBaselineWork(lead *run, ctx context.Context) error {
 // meteredInstances returns the instances whose activity may be caused by the update. It leaves out old instances that are being replaced, and those
 // that are held out, because their activity comes from clients.
 func (g *group) meteredInstances(ctx context.Context) ([]work.Instance, error) {
-	project, err := inventory.ReadProject(ctx, g.runs[0].Incus, inventory.NoStates)
+	project, err := inventory.ReadProject(ctx, g.Incus, inventory.NoStates)
 	if err != nil {
 		return nil, err
 	}

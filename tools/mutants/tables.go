@@ -99,7 +99,7 @@ var tables = []table{
 		path:  "internal/rollout/commit_test.go",
 		rules: []string{"group.go revokeCommit"},
 		excuses: map[string]string{
-			`revokeCommit: !b.group.commitSent is false`: "before the commit, it writes the tags that the instance has",
+			`revokeCommit: !b.commitSent is false`: "before the commit, it writes the tags that the instance has",
 		},
 	},
 	{path: "internal/rollout/recreate_disks_test.go", rules: []string{"recreate_disks.go"}},

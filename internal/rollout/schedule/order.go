@@ -16,8 +16,7 @@ type Order int
 
 // The values of Order. Together and all later values are concurrent.
 const (
-	Once       Order = iota // only the first App, on behalf of all
-	InTurn                  // one App after the other
+	InTurn     Order = iota // one App after the other
 	Backward                // one after the other, starting with the last App
 	Regardless              // like InTurn, but a failure doesn't end the stage
 	Together                // all at the same time
@@ -36,10 +35,7 @@ func (o Order) Run(ctx context.Context, apps []*App, do func(ctx context.Context
 	for n := range apps {
 		indexes = append(indexes, n)
 	}
-	switch o {
-	case Once:
-		indexes = indexes[:1]
-	case Backward, AgainstUpstreams:
+	if o == Backward || o == AgainstUpstreams {
 		slices.Reverse(indexes)
 	}
 

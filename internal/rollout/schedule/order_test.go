@@ -19,7 +19,6 @@ func TestOrders(t *testing.T) {
 		fails string
 		ends  string
 	}{
-		{"Once is for the first App", Once, "", "postgres"},
 		{"InTurn ends at a failure", InTurn, "web", "postgres web"},
 		{"Regardless goes on", Regardless, "web", "postgres web clock"},
 		{"Backward begins with the last App", Backward, "", "clock web postgres"},
