@@ -223,7 +223,7 @@ func (g *group) trySkipSettling(ctx context.Context, failed *run, err error) boo
 
 	for _, r := range g.runs {
 		for _, rep := range r.replicas {
-			rep.todo = slices.DeleteFunc(rep.todo, func(s plan.Step) bool { return s == plan.Settle })
+			rep.todo = rep.todo.Without(plan.Settle)
 		}
 	}
 	failed.warn(completedAnywayTitle, "the apply stopped after the last replica was promoted. The rollout is complete, "+

@@ -71,7 +71,7 @@ func (r *run) joinTogether(ctx context.Context, isChosen func(*replica) bool) er
 		if !isChosen(rep) {
 			return nil
 		}
-		if err := r.takeBefore(ctx, rep, plan.JoinCluster); err != nil {
+		if err := r.takeThrough(ctx, rep, plan.Starting); err != nil {
 			return err
 		}
 		if err := r.checker.AwaitAddress(ctx, &rep.next, rep.deadline); err != nil {
@@ -95,7 +95,7 @@ func (r *run) joinTogether(ctx context.Context, isChosen func(*replica) bool) er
 	joining, all := errgroup.WithContext(ctx)
 	for _, rep := range r.replicas {
 		if rep.Action == plan.Create && isChosen(rep) {
-			joining.Go(func() error { return r.takeBefore(all, rep, plan.Promote) })
+			joining.Go(func() error { return r.takeThrough(all, rep, plan.Checking) })
 		}
 	}
 	return joining.Wait()

@@ -82,7 +82,7 @@ func (s *sim) expectNoPlan(prior inventory.App) {
 	for _, nodes := range [][]string{{"m1", "m2"}, {"m1", "m2", "m3"}} {
 		s.perNode(nodes...)
 		if result := s.Must(s.refreshAndApply("1.0.0", prior)); !result.Plan.Empty() {
-			s.T.Errorf("with nodes %v the plan is %v, want none", nodes, result.Plan.Steps())
+			s.T.Errorf("with nodes %v the plan is %v, want none", nodes, result.Plan.Describe())
 		}
 	}
 }
@@ -226,7 +226,7 @@ func TestRemovedNodeRemovesItsReplica(t *testing.T) {
 	onEachNode(t, func(t *testing.T, s *sim, created inventory.App) {
 		s.perNode("m1", "m2")
 		result := s.Must(s.refreshAndApply("1.0.0", created))
-		if steps := result.Plan.Steps(); !slices.Equal(steps, []string{"scale down: delete web-m3-g0"}) {
+		if steps := result.Plan.Describe(); !slices.Equal(steps, []string{"scale down: delete web-m3-g0"}) {
 			t.Errorf("the plan is %v, want only the removal of web-m3-g0", steps)
 		}
 		s.expectPlaces("afterwards", "web-m1-g0@m1 1.0.0; web-m2-g0@m2 1.0.0")
@@ -239,7 +239,7 @@ func TestJoinedNodeAddsOneReplica(t *testing.T) {
 		created := s.Must(s.Create())
 		s.perNode("m1", "m2", "m3")
 		result := s.Must(s.refreshAndApply("1.0.0", created.App))
-		if steps := result.Plan.Steps(); len(steps) != 1 || !strings.Contains(steps[0], "create web-m3-g0") {
+		if steps := result.Plan.Describe(); len(steps) != 1 || !strings.Contains(steps[0], "create web-m3-g0") {
 			t.Errorf("the plan is %v, want only the creation of web-m3-g0", steps)
 		}
 	})
@@ -252,7 +252,7 @@ func TestInstanceMovedByHandIsNotDrift(t *testing.T) {
 		must(t, s.Server.Edit("web-0-g0", rollouttest.Relocate("m2")))
 		result := s.Must(s.refreshAndApply("1.0.0", created.App))
 		if !result.Plan.Empty() || result.App.Replicas["0"].Active.Node != "m2" {
-			t.Errorf("the plan is %v and the replica is on %s, want no plan and node m2", result.Plan.Steps(), result.App.Replicas["0"].Active.Node)
+			t.Errorf("the plan is %v and the replica is on %s, want no plan and node m2", result.Plan.Describe(), result.App.Replicas["0"].Active.Node)
 		}
 	})
 }

@@ -161,7 +161,7 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 func (r *run) pushAhead(ctx context.Context, rep *replica) error {
 	_, devices := r.site.Expand(rep.want.Spec)
 	takesSnapshot := r.site.Rules.AllowsInstanceSnapshots() && r.hasQuickSnapshots(ctx, devices)
-	savesTime := len(rep.files) > 0 && slices.Contains(rep.todo, plan.SuspendOld)
+	savesTime := len(rep.files) > 0 && rep.todo.Has(plan.SuspendOld)
 	rep.lacksFiles = !savesTime || rep.want.Spec.InPlace.Binding != "" || !takesSnapshot
 	if rep.lacksFiles {
 		return nil
@@ -231,7 +231,7 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 		c.Tags[app.KeyCreating] = "true"
 	}
 	// After a reboot, the instance may start only if it has its data, and if no old one does. That begins with suspendOld or promote.
-	oldBoots := slices.Contains(rep.todo, plan.SuspendOld) || (slices.Contains(rep.todo, plan.StopOld) && !r.plan.StableNames)
+	oldBoots := rep.todo.Has(plan.SuspendOld) || (rep.todo.Has(plan.StopOld) && !r.plan.StableNames)
 	c.NoBoot = oldBoots || rep.point.IsJoint
 	return c.Post()
 }

@@ -216,7 +216,7 @@ func TestUnhealthyReloadIsRolledBackOnAllReplicas(t *testing.T) {
 		}
 		s.Desired = former
 		if result, err := s.Upgrade("1.0.0"); err != nil || !result.Plan.Empty() {
-			t.Errorf("the old configuration has the plan %v (%v), want none", result.Plan.Steps(), err)
+			t.Errorf("the old configuration has the plan %v (%v), want none", result.Plan.Describe(), err)
 		}
 	})
 }

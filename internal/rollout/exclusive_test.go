@@ -88,7 +88,7 @@ func TestDataWrittenAfterManualStartIsKept(t *testing.T) {
 				}
 				result, err := s.Upgrade("1.0.0")
 				if err != nil || result.Plan.Empty() {
-					t.Errorf("the plan is %v (%v), want it to update the tags of web-g0", result.Plan.Steps(), err)
+					t.Errorf("the plan is %v (%v), want it to update the tags of web-g0", result.Plan.Describe(), err)
 				}
 				s.CheckData("after an apply")
 				s.Must(s.Upgrade("1.1.0"))
@@ -105,8 +105,8 @@ func TestPlanSaysThatItRestoresSnapshots(t *testing.T) {
 		s.Fill("written by the new version")
 		result := s.Must(s.Upgrade("1.0.0"))
 		if p := result.Plan; p.Strategy != plan.Recreate || p.Downtime == "" ||
-			!slices.Contains(p.Steps(), "restore the volumes of web-g0 to their state before the interrupted update (a snapshot keeps newer data)") {
-			t.Errorf("the plan is %s with downtime %q and steps %v, want recreate with a downtime and a step that restores", p.Strategy, p.Downtime, p.Steps())
+			!slices.Contains(p.Describe(), "restore the volumes of web-g0 to their state before the interrupted update (a snapshot keeps newer data)") {
+			t.Errorf("the plan is %s with downtime %q and steps %v, want recreate with a downtime and a step that restores", p.Strategy, p.Downtime, p.Describe())
 		}
 		s.Data = "before"
 		s.CheckData("afterwards")

@@ -37,7 +37,7 @@ func (g *group) keepFinal(ctx context.Context, failed *run, cause error) *Failur
 	for _, r := range g.runs {
 		for _, rep := range r.replicas {
 			if rep.isFinal && rep.stage < committed {
-				rep.todo = slices.DeleteFunc(rep.todo, func(s plan.Step) bool { return s == plan.Settle || s == plan.SwitchTraffic })
+				rep.todo = rep.todo.Without(plan.SwitchTraffic, plan.Settle)
 				point = rep.point
 				r.startIfExited(ctx, rep)
 			}

@@ -15,7 +15,7 @@ import (
 // Forward steps: the steps up to the commit, which a rollback can still undo.
 //
 // "Forward" is the opposite of a rollback here, and has nothing to do with network forwards. To "take" steps means to run them: takeForward runs a
-// replica's remaining Forward steps, takeBefore stops before a given step, and takeAll also commits the replica.
+// replica's remaining Forward steps, takeThrough stops after a given part, and takeAll also commits the replica.
 //
 // Of a replica, rep.Current is the instance from before the update and rep.next the one that serves afterwards. rep.next.Seen is the latter as last
 // read from Incus, or nil before the first read.
@@ -27,9 +27,11 @@ const createParallel = 8
 // resizeAll updates the volumes of the instances that are not replaced. It must not run for several Apps concurrently, because Apps may share a
 // volume.
 func resizeAll(r *run, ctx context.Context) error {
-	runUpToResize := through(r, plan.ResizeVolumes)
 	for _, rep := range r.replicas {
-		if err := runUpToResize(ctx, rep); err != nil {
+		if !rep.staysInPlace() {
+			continue
+		}
+		if err := r.takeThrough(ctx, rep, plan.Preparing); err != nil {
 			return err
 		}
 	}
@@ -169,11 +171,11 @@ func (r *run) addCandidates(ctx context.Context) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		if err := r.takeBefore(ctx, rep, plan.GetHealthy); err != nil {
+		if err := r.takeThrough(ctx, rep, plan.Starting); err != nil {
 			return err // don't release the semaphore: no more instances should be created
 		}
 		<-creating
-		return r.takeBefore(ctx, rep, plan.Promote)
+		return r.takeThrough(ctx, rep, plan.Checking)
 	})
 }
 

@@ -46,7 +46,7 @@ func TestCandidateWithOtherLimitsIsReplaced(t *testing.T) {
 		}
 		again, err := s.Upgrade("1.0.0")
 		if err != nil || !again.Plan.Empty() {
-			t.Errorf("the plan of another apply is %v (%v), want none", again.Plan.Steps(), err)
+			t.Errorf("the plan of another apply is %v (%v), want none", again.Plan.Describe(), err)
 		}
 	})
 }
@@ -292,7 +292,7 @@ func TestCandidateWithSecretsIsReplaced(t *testing.T) {
 		if secret != "right" {
 			t.Errorf("the instance has the secret %q, want the corrected one", secret)
 		}
-		if steps := plan.Steps(); !slices.Equal(steps, []string{"delete web-g0, left over from an earlier apply", "create web-g0"}) {
+		if steps := plan.Describe(); !slices.Equal(steps, []string{"delete web-g0, left over from an earlier apply", "create web-g0"}) {
 			t.Errorf("unexpected plan: %q", steps)
 		}
 	})

@@ -232,7 +232,7 @@ func TestFailedUpdateRestoresTheDatabase(t *testing.T) {
 		}
 		w.expectSnapshots("db-0-data/db-g0-1.0.0", "db-0-data/wiki-failed", "wiki-0-data/wiki-failed")
 		if result := w.Must(w.Apply(t.Context(), w.db("1.1.0"))); !result.Plan.Empty() {
-			t.Errorf("db has the plan %q", result.Plan.Steps())
+			t.Errorf("db has the plan %q", result.Plan.Describe())
 		}
 	})
 }
@@ -281,7 +281,7 @@ func TestRestorePointGoesBackAndForwardAgain(t *testing.T) {
 		w.write("c")
 		for _, point := range []string{"wiki-g0-1.0.0", ""} { // it acts once, and its removal changes nothing
 			if result := w.Must(w.to("1.0.0", point)); !result.Plan.Empty() {
-				t.Errorf("restore_point = %q plans %q", point, result.Plan.Steps())
+				t.Errorf("restore_point = %q plans %q", point, result.Plan.Describe())
 			}
 			w.expectPoints("wiki-g1-1.1.0", "wiki-g0-1.0.0")
 		}

@@ -59,7 +59,7 @@ func (s *sim) reconfigure(change func(a *renderer.App)) rollout.Result {
 	result := s.Must(s.Apply(s.Context(), rollouttest.ToUpdate(want)))
 	again := s.Must(s.Apply(s.Context(), rollouttest.ToUpdate(s.Desired)))
 	if !again.Plan.Empty() || slices.ContainsFunc(again.App.Instances(), func(i *inventory.Instance) bool { return len(i.Added) > 0 }) {
-		s.T.Errorf("the second apply has the steps %v, or finds added keys: %+v", again.Plan.Steps(), again.App.Instances()[0].Added)
+		s.T.Errorf("the second apply has the steps %v, or finds added keys: %+v", again.Plan.Describe(), again.App.Instances()[0].Added)
 	}
 	return result
 }
@@ -149,7 +149,7 @@ func TestInstanceWithoutTheDefaultsPlansNoChange(t *testing.T) {
 		s.MustCreate()
 		must(t, s.Server.Edit("web-g0", func(i *incus.Instance) { delete(i.Config, renderer.RestartKey) }))
 		if result := s.Must(s.Upgrade("1.0.0")); !result.Plan.Empty() {
-			t.Errorf("the plan is %v", result.Plan.Steps())
+			t.Errorf("the plan is %v", result.Plan.Describe())
 		}
 		s.Must(s.Upgrade("1.1.0"))
 		s.expectBootKeys("web-g1", "autorestart=true")

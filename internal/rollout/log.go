@@ -42,7 +42,7 @@ func (e *Engine) log(ctx context.Context, message string, fields map[string]any)
 }
 
 func (r *run) logStart(ctx context.Context) {
-	steps := map[string]any{"steps": strings.Join(r.plan.Steps(), "; ")}
+	steps := map[string]any{"steps": strings.Join(r.plan.Describe(), "; ")}
 	switch p := r.plan; {
 	case r.want.Prior.New:
 		r.log(ctx, "create from "+r.want.App.Image, steps)

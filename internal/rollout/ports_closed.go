@@ -95,7 +95,7 @@ func openPorts(r *run, ctx context.Context) error {
 		if err := r.releaseAll(ctx); err != nil {
 			return err
 		}
-		if err := r.forEachReplica(ctx, 1, plan.Replace, through(r, plan.SwitchTraffic)); err != nil {
+		if err := r.forEachReplica(ctx, 1, plan.Replace, through(r, plan.Switching)); err != nil {
 			return err
 		}
 		if !slices.ContainsFunc(r.replicas, func(rep *replica) bool { return rep.serving() != nil }) {

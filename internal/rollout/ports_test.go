@@ -99,7 +99,7 @@ func portScenarios() []scenario {
 				s.leadsTo("after the next apply", 80, holder)
 				again, err := s.Upgrade(version)
 				if holder == "" || !again.Plan.Empty() {
-					s.Violated("the port routes to %q, and another apply does %v", holder, again.Plan.Steps())
+					s.Violated("the port routes to %q, and another apply does %v", holder, again.Plan.Describe())
 				}
 				return err
 			}
@@ -136,7 +136,7 @@ func TestPortsReturnWithoutClosingIfALaterReplicaFails(t *testing.T) {
 		holder := s.Server.PortLeadsTo("", "tcp", incustest.HostAddress, 80)
 		s.leadsTo("after the rollback", 80, holder)
 		if again := s.Must(s.Upgrade("1.0.0")); !again.Plan.Empty() {
-			t.Errorf("after the rollback, an apply does %v", again.Plan.Steps())
+			t.Errorf("after the rollback, an apply does %v", again.Plan.Describe())
 		}
 	}, incustest.WithDynamicNAT())
 }

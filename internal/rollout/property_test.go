@@ -225,7 +225,7 @@ func (w *world) converge() {
 	before := w.Server.Count(write)
 	result, err := w.apply(w.T.Context(), w.story.Final)
 	if err != nil || !result.Plan.Empty() {
-		w.Violated("an apply without changes has the plan %v (%v), want none", result.Plan.Steps(), err)
+		w.Violated("an apply without changes has the plan %v (%v), want none", result.Plan.Describe(), err)
 	}
 	if n := w.Server.Count(write) - before; n > 0 {
 		w.Violated("an apply without changes made %d API calls that change something", n)

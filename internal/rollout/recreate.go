@@ -17,8 +17,8 @@ import (
 // stages that act on instances; strategy.go gives the order. See also recreate_data.go and ports_closed.go.
 //
 // A "kept" instance is one that the rollout doesn't replace. It may still be stopped and started again with the others, which sets rep.paused.
-// rep.Current is a replica's instance from before the update, and rep.next the one that serves afterwards. through(r, step) returns a function that
-// runs a replica's steps up to and including step. r.forEachReplica(ctx, n, action, do) calls do for the replicas with that action, n at a time.
+// rep.Current is a replica's instance from before the update, and rep.next the one that serves afterwards.
+// r.forEachReplica(ctx, n, action, do) calls do for the replicas with that action, n at a time.
 //
 // r.turn orders the Apps within a stage: its RecordReady unblocks the Apps that are waiting for this one. Apps stop before the Apps that they depend on
 // (their upstreams), and start after them.
@@ -31,20 +31,15 @@ func createAll(r *run, ctx context.Context) error {
 		// An added replica is monitored after its promotion (Settle) only if the group already exists, so that there is a version to roll back to.
 		isNewGroup := g.joint.HasNoInstances
 		if rep.Action == plan.Create && !isNewGroup {
-			rep.Steps.Forward = append(slices.Clip(rep.Steps.Forward), plan.Settle)
-			rep.todo = rep.Steps.All()
+			rep.Steps.Forward = rep.Steps.Forward.With(plan.Settling, plan.Settle)
+			rep.todo = rep.Steps.Forward
 		}
 	}
 
-	err := r.forEachReplica(ctx, createParallel, plan.Replace, func(ctx context.Context, rep *replica) error {
-		return r.takeBefore(ctx, rep, plan.WithdrawOld) // all steps before traffic leaves the old instance
-	})
-	if err != nil {
+	if err := r.forEachReplica(ctx, createParallel, plan.Replace, through(r, plan.Preparing)); err != nil {
 		return err
 	}
-	return r.forEachReplica(ctx, createParallel, plan.Create, func(ctx context.Context, rep *replica) error {
-		return r.takeBefore(ctx, rep, plan.StartInstance)
-	})
+	return r.forEachReplica(ctx, createParallel, plan.Create, through(r, plan.Preparing))
 }
 
 // stopAll stops all instances of an App, including the kept ones. Two things wait for that: the stop of its upstreams, and the snapshots for the restore
@@ -100,7 +95,7 @@ func (r *run) stopInstances(ctx context.Context) error {
 		}
 	}
 
-	return r.forEachReplica(ctx, createParallel, plan.Replace, through(r, plan.StopOld))
+	return r.forEachReplica(ctx, createParallel, plan.Replace, through(r, plan.Stopping))
 }
 
 // suspendAll frees the volumes and addresses of the stopped old instances for the new ones.
@@ -113,13 +108,13 @@ func suspendAll(r *run, ctx context.Context) error {
 			return err
 		}
 	}
-	return r.forEachReplica(ctx, 1, plan.Replace, through(r, plan.SuspendOld))
+	return r.forEachReplica(ctx, 1, plan.Replace, through(r, plan.Releasing))
 }
 
 // renameAll gives the new instances their final names. This is a separate stage before startAll, so that an App doesn't have to wait while its
 // upstreams are renamed.
 func renameAll(r *run, ctx context.Context) error {
-	return r.forEachReplica(ctx, 1, plan.Replace, through(r, plan.RenameNew))
+	return r.forEachReplica(ctx, 1, plan.Replace, through(r, plan.Renaming))
 }
 
 // measureHandover records for each replica how long the downtime has lasted before its new instance starts. The new instance stores this in its tag
@@ -181,7 +176,7 @@ func (r *run) startNew(ctx context.Context) error {
 		rep.deadline = r.Clock.Now().Add(r.want.Rollout.HealthyDeadline)
 		rep.next.IsReplicaDown = true // the replica is down, so check it more often
 		gates.Go(func() error {
-			err := through(r, plan.GetHealthy)(ctx, rep)
+			err := r.takeThrough(ctx, rep, plan.Checking)
 			if err == nil {
 				passed() // OnPass is not called if the instance had already passed its gate
 			}
@@ -218,10 +213,10 @@ func promoteAll(r *run, ctx context.Context) error {
 	if err := awaitKeptPages(r, ctx); err != nil { // the kept instances must also still serve their web pages
 		return err
 	}
-	if err := r.forEachReplica(ctx, createParallel, plan.Replace, through(r, plan.Promote)); err != nil {
+	if err := r.forEachReplica(ctx, createParallel, plan.Replace, through(r, plan.Promoting)); err != nil {
 		return err
 	}
-	return r.forEachReplica(ctx, createParallel, plan.Create, through(r, plan.Promote))
+	return r.forEachReplica(ctx, createParallel, plan.Create, through(r, plan.Promoting))
 }
 
 // checkHeldOut checks the kept instances that couldn't reach the new version before clients were let in.

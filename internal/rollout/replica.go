@@ -46,7 +46,7 @@ type replica struct {
 	found        restore.Point // with the data that a first instance has found; see app.KeyFound
 
 	stage        progress
-	todo         []plan.Step // remaining steps of Forward and Commit
+	todo         plan.Sequence // the remaining steps
 	requested    sentRequests
 	upgradeSteps map[plan.Step]func(context.Context) error // nil unless the replica is the writer of a major upgrade
 
@@ -89,7 +89,7 @@ func (r *run) addReplicas(nodes map[string]string) {
 				rep.Steps = plan.RecreateLate
 			}
 		}
-		rep.todo = rep.Steps.All()
+		rep.todo = rep.Steps.Forward
 		r.replicas = append(r.replicas, rep)
 	}
 }
@@ -117,7 +117,7 @@ func (rep *replica) mayHaveRun() bool { return rep.stage >= started || rep.reque
 
 // unfinished reports whether the replica doesn't serve its new configuration yet.
 func (rep *replica) unfinished() bool {
-	return (rep.Creates() && rep.stage < promoted) || (rep.staysInPlace() && len(rep.todo) > 0)
+	return (rep.Creates() && rep.stage < promoted) || (rep.staysInPlace() && len(rep.todo.All()) > 0)
 }
 
 // serving returns the instance that runs after the apply; nil if there is none, or if it has not been started yet.

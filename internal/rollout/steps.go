@@ -3,7 +3,6 @@ package rollout
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -51,32 +50,32 @@ var actions = map[plan.Step]func(*run, context.Context, *replica) error{
 	plan.StartStopped:  (*run).startInPlace,
 }
 
-// takeBefore takes a replica's remaining steps of Forward up to, but not including, end.
-func (r *run) takeBefore(ctx context.Context, rep *replica, end plan.Step) error {
-	for len(rep.todo) > len(rep.Steps.Commit) && rep.todo[0] != end {
-		if err := r.takeNext(ctx, rep); err != nil {
+// takeThrough takes a replica's remaining steps up to the end of a part.
+func (r *run) takeThrough(ctx context.Context, rep *replica, last plan.Part) error {
+	for _, step := range rep.todo.Through(last) {
+		if err := r.take(ctx, rep, step); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// takeForward takes a replica's remaining steps of Forward.
+// takeForward takes a replica's remaining steps that a rollback can undo.
 func (r *run) takeForward(ctx context.Context, rep *replica) error {
-	return r.takeBefore(ctx, rep, plan.Step{})
+	return r.takeThrough(ctx, rep, plan.Settling)
 }
 
 // takeCommit takes all remaining steps of a replica, even if the apply is cancelled. From now on, the replica is not rolled back.
 func (r *run) takeCommit(ctx context.Context, rep *replica) error {
-	if len(rep.todo) > 0 || rep.Creates() {
+	if len(rep.todo.All()) > 0 || rep.Creates() {
 		rep.stage = committed
 	}
 	if err := r.resumeRestarts(ctx, rep); err != nil {
 		return err
 	}
-	for len(rep.todo) > 0 {
+	for _, step := range rep.todo.All() {
 		finishing, stop := retry.Detached(ctx, retry.CleanupTimeout)
-		err := r.takeNext(finishing, rep)
+		err := r.take(finishing, rep, step)
 		stop()
 		if err != nil {
 			return err
@@ -88,20 +87,19 @@ func (r *run) takeCommit(ctx context.Context, rep *replica) error {
 // takeAll takes the steps of a replica that commits on its own. A cancellation during the settle time only ends the monitoring early.
 func (r *run) takeAll(ctx context.Context, rep *replica) error {
 	if err := r.takeForward(ctx, rep); err != nil {
-		if rep.todo[0] != plan.Settle || !cancelled(ctx, err) {
+		if rep.todo.All()[0] != plan.Settle || !cancelled(ctx, err) {
 			return err
 		}
 		r.warn(completedAnywayTitle, "the apply stopped after promoting %s. Replica %q was updated, but not monitored for its full settle_time.",
 			rep.next.Name, rep.Replica.Key)
-		rep.todo = rep.todo[1:]
+		rep.todo = rep.todo.Rest()
 	}
 	return r.takeCommit(ctx, rep)
 }
 
-// takeNext takes one step. If the apply is cancelled, a step before the promotion is skipped with an error, and a later step runs with the
+// take takes the next step. If the apply is cancelled, a step before the promotion is skipped with an error, and a later step runs with the
 // cancelled context.
-func (r *run) takeNext(ctx context.Context, rep *replica) error {
-	step := rep.todo[0]
+func (r *run) take(ctx context.Context, rep *replica, step plan.Step) error {
 	err := retry.ExplainCancel(context.Cause(ctx))
 	if err == nil || rep.stage >= promoted {
 		ctx = r.withReplica(ctx, rep)
@@ -115,7 +113,7 @@ func (r *run) takeNext(ctx context.Context, rep *replica) error {
 	if err != nil {
 		return rep.failed(step, err)
 	}
-	rep.todo = slices.Delete(rep.todo, 0, 1)
+	rep.todo = rep.todo.Rest()
 	return nil
 }
 
@@ -149,16 +147,9 @@ type (
 func (e settleError) Unwrap() error  { return e.error }
 func (e refusedError) Unwrap() error { return e.error }
 
-// through returns a function that takes a replica's remaining steps up to and including last.
-func through(r *run, last plan.Step) func(context.Context, *replica) error {
-	return func(ctx context.Context, rep *replica) error {
-		for slices.Contains(rep.todo, last) {
-			if err := r.takeNext(ctx, rep); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
+// through returns takeThrough as a function for forEachReplica.
+func through(r *run, last plan.Part) func(context.Context, *replica) error {
+	return func(ctx context.Context, rep *replica) error { return r.takeThrough(ctx, rep, last) }
 }
 
 // uninterrupted calls do with a context that a cancellation of the apply doesn't end.

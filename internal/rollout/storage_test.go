@@ -152,7 +152,7 @@ func TestRollbackOnZFSKeepsTheSnapshotOfAnotherTool(t *testing.T) {
 		s.Expect("after the rollback", "web active 1.0.0 Running → nothing")
 		s.expectOneVolume()
 		if again := s.Must(s.Upgrade("1.0.0")); !again.Plan.Empty() {
-			t.Errorf("the next plan has the steps %v", again.Plan.Steps())
+			t.Errorf("the next plan has the steps %v", again.Plan.Describe())
 		}
 	})
 	besideSanoid(t, "photos", func(_ *testing.T, s *sim) {

@@ -46,7 +46,7 @@ func TestApplyRunsTheStepsOfItsPlan(t *testing.T) {
 				result := s.Must(tc.change(s))
 				var planned []string
 				for _, task := range result.Plan.Tasks {
-					for _, step := range task.Steps.All() {
+					for _, step := range task.Steps.Forward.All() {
 						planned = append(planned, step.Text(task))
 					}
 				}
@@ -57,7 +57,7 @@ func TestApplyRunsTheStepsOfItsPlan(t *testing.T) {
 				if result.Plan.Downtime == "" {
 					return
 				}
-				shown := result.Plan.Steps()
+				shown := result.Plan.Describe()
 				for _, step := range taken {
 					if len(shown) > 0 && shown[0] == step {
 						shown = shown[1:]

@@ -100,7 +100,7 @@ func (s *sim) bootsOneWriter(write int, version string) (killed bool) {
 	s.Must(s.Upgrade("1.2.0"))
 	s.expectAutostart("after the next update")
 	if result := s.Must(s.Upgrade("1.2.0")); !result.Plan.Empty() {
-		s.T.Errorf("after the next update, the plan is %v, want none", result.Plan.Steps())
+		s.T.Errorf("after the next update, the plan is %v, want none", result.Plan.Describe())
 	}
 	return killed
 }
@@ -146,7 +146,7 @@ func TestSuspendedInstanceGetsItsSettingsBack(t *testing.T) {
 					s.expectAutostart("afterwards")
 					result, err := s.Upgrade("1.0.0")
 					if err != nil || !result.Plan.Empty() {
-						t.Errorf("the plan is %v (%v), want none", result.Plan.Steps(), err)
+						t.Errorf("the plan is %v (%v), want none", result.Plan.Describe(), err)
 					}
 				})
 			})
@@ -173,7 +173,7 @@ func TestSuspendedInstanceIsProtectedFromStart(t *testing.T) {
 			t.Error("web is still protected")
 		}
 		if result, err := s.Upgrade("1.0.0"); err != nil || !result.Plan.Empty() {
-			t.Errorf("the plan is %v (%v), want none", result.Plan.Steps(), err)
+			t.Errorf("the plan is %v (%v), want none", result.Plan.Describe(), err)
 		}
 	})
 }
@@ -226,7 +226,7 @@ func TestResumedInstanceIsNotReplacedLater(t *testing.T) {
 		s.Must(s.Upgrade("1.0.0"))
 		s.Desired.Prior.Config = nil
 		if result, err := s.Upgrade("1.0.0"); err != nil || !result.Plan.Empty() {
-			t.Errorf("the plan is %v (%v), want none", result.Plan.Steps(), err)
+			t.Errorf("the plan is %v (%v), want none", result.Plan.Describe(), err)
 		}
 	})
 }

@@ -65,8 +65,8 @@ func TestPlanShowsWhereDataMoves(t *testing.T) {
 		if p.Strategy != plan.Recreate || !strings.Contains(p.Downtime, "copy data") {
 			t.Errorf("the strategy is %s with downtime %q, want recreate with the time to copy data", p.Strategy, p.Downtime)
 		}
-		if want := []string{"stop the old instance web", "snapshot the volumes of the old instance web", "copy " + data, "create the new instance web", "start the new instance web"}; !slices.Equal(p.Steps()[:5], want) {
-			t.Errorf("unexpected steps: %v", p.Steps())
+		if want := []string{"stop the old instance web", "snapshot the volumes of the old instance web", "copy " + data, "create the new instance web", "start the new instance web"}; !slices.Equal(p.Describe()[:5], want) {
+			t.Errorf("unexpected steps: %v", p.Describe())
 		}
 		s.expectMoved("afterwards")
 		if size := s.Server.Volumes()[0].Config["size"]; size != "10GiB" {
@@ -74,7 +74,7 @@ func TestPlanShowsWhereDataMoves(t *testing.T) {
 		}
 		again, err := s.Upgrade("1.1.0")
 		if err != nil || !again.Plan.Empty() {
-			t.Errorf("the plan of another apply is %v (%v), want none", again.Plan.Steps(), err)
+			t.Errorf("the plan of another apply is %v (%v), want none", again.Plan.Describe(), err)
 		}
 	})
 }

@@ -77,8 +77,8 @@ func TestIncompleteInstanceDoesNotBlockTheNextRun(t *testing.T) {
 				s.Expect("after the next run", tc.then)
 				s.CheckData("after the next run")
 				again, err := s.Upgrade("1.1.0")
-				if err != nil || len(again.Plan.Steps()) != 1 || !strings.HasPrefix(again.Plan.Steps()[0], "delete web-") {
-					t.Errorf("the plan of another apply is %q (%v), want only the deletion of the incomplete instance", again.Plan.Steps(), err)
+				if err != nil || len(again.Plan.Describe()) != 1 || !strings.HasPrefix(again.Plan.Describe()[0], "delete web-") {
+					t.Errorf("the plan of another apply is %q (%v), want only the deletion of the incomplete instance", again.Plan.Describe(), err)
 				}
 				s.Expect("after another apply", tc.then)
 			})

@@ -262,7 +262,7 @@ func TestProxyCreatedDuringUpstreamUpdateUsesCurrentReplicas(t *testing.T) {
 		s.CheckProxies("after both runs")
 		result, err := s.ApplyProxy(w, false)
 		if err != nil || !result.Plan.Empty() {
-			t.Errorf("the proxy's next plan is %v (%v), want none", result.Plan.Steps(), err)
+			t.Errorf("the proxy's next plan is %v (%v), want none", result.Plan.Describe(), err)
 		}
 		s.CheckProxies("after the next apply")
 	})

@@ -68,7 +68,7 @@ func TestRolloutUpdatesDependentApps(t *testing.T) {
 			}
 		}
 		if result, err := s.ApplyProxy(s.Proxy("proxy", "web"), false); err != nil || !result.Plan.Empty() {
-			t.Errorf("the proxy's own plan is %v (%v), want none", result.Plan.Steps(), err)
+			t.Errorf("the proxy's own plan is %v (%v), want none", result.Plan.Describe(), err)
 		}
 	})
 }

@@ -237,7 +237,7 @@ func (p *testApp) unconverged(t *testing.T, result rollout.Result, err error, do
 	done.Desired.Prior.Node = done.Desired.Node
 	again, err := p.Apply(t.Context(), done.Desired)
 	if err != nil || !again.Plan.Empty() {
-		faults = append(faults, fmt.Sprintf("the plan of another apply is %v (%v), want none", again.Plan.Steps(), err))
+		faults = append(faults, fmt.Sprintf("the plan of another apply is %v (%v), want none", again.Plan.Describe(), err))
 	}
 	return faults
 }

@@ -70,7 +70,7 @@ func (p *testApp) plannedSteps(t *testing.T, w work) []plan.Step {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return planned.Tasks[0].Steps.All()
+	return planned.Tasks[0].Steps.Forward.All()
 }
 
 // killIn starts a run and kills it at the given killPoint. It returns the run's last log line and the API call after which it was

@@ -64,11 +64,11 @@ func movesToOtherPools(t *testing.T, p *volumeBench, pools []string) {
 		var result rollout.Result
 		seen := p.outage("", func() { result = p.succeeded(t, want)(p.to(t, image, version)) })
 		p.checkDowntime(t, "to pool "+pool, result, seen)
-		t.Logf("%s\n%s\nwarnings: %v", result.Plan.Downtime, strings.Join(result.Plan.Steps(), "\n"), result.Warnings)
+		t.Logf("%s\n%s\nwarnings: %v", result.Plan.Downtime, strings.Join(result.Plan.Describe(), "\n"), result.Warnings)
 		holds(pool)
 		again, err := p.to(t, image, version)
 		if err != nil || !again.Plan.Empty() {
-			t.Errorf("the plan of another apply is %v (%v), want none", again.Plan.Steps(), err)
+			t.Errorf("the plan of another apply is %v (%v), want none", again.Plan.Describe(), err)
 		}
 	}
 	// Move to a pool with another driver, then to a third pool together with another version.
@@ -150,7 +150,7 @@ func TestLabClusterVolumeMovesWithItsApp(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("%s\n%s\ndowntime %s, warnings %v", result.Plan.Downtime, strings.Join(result.Plan.Steps(), "\n"), result.Downtime["0"].Round(time.Millisecond), result.Warnings)
+	t.Logf("%s\n%s\ndowntime %s, warnings %v", result.Plan.Downtime, strings.Join(result.Plan.Describe(), "\n"), result.Downtime["0"].Round(time.Millisecond), result.Warnings)
 	if i := result.App.Replicas["0"].Active; i.Node != "m3" || b.rows(t, i.Name) != want {
 		t.Errorf("%s on %s has %q, want %q", i.Name, i.Node, b.rows(t, i.Name), want)
 	}
@@ -180,7 +180,7 @@ func TestLabClusterVolumeMovesWithItsApp(t *testing.T) {
 		t.Errorf("unexpected volumes: %+v (%v)", volumes, err)
 	}
 	if again, err := b.Apply(t.Context(), rollouttest.ToUpdate(b.to("1.1.0"))); err != nil || !again.Plan.Empty() {
-		t.Errorf("the plan of another apply is %v (%v), want none", again.Plan.Steps(), err)
+		t.Errorf("the plan of another apply is %v (%v), want none", again.Plan.Describe(), err)
 	}
 	// If the version on the new node never becomes healthy, the replica must stay on its node.
 	bad := b.to("2.0.0-bad")
@@ -233,6 +233,6 @@ func TestLabClusterInstanceMovesToAnotherNode(t *testing.T) {
 	}
 	b.desired.Prior.Node = "m2"
 	if again, err := b.Apply(t.Context(), rollouttest.ToUpdate(b.desired)); err != nil || !again.Plan.Empty() {
-		t.Errorf("the plan of another apply is %v (%v), want none", again.Plan.Steps(), err)
+		t.Errorf("the plan of another apply is %v (%v), want none", again.Plan.Describe(), err)
 	}
 }

@@ -141,8 +141,8 @@ func TestPlanOfOneApp(t *testing.T) {
 				t.Errorf("the plan changes the version from %s to %s, want from %s to 1.1.0", p.From, p.To, want)
 			}
 			again := Decide(fakeType{"nginx", app.Stateless}, w, o, rendered)
-			if !slices.Equal(again.Steps(), p.Steps()) {
-				t.Errorf("the same input gave other steps: %v, then %v", p.Steps(), again.Steps())
+			if !slices.Equal(again.Describe(), p.Describe()) {
+				t.Errorf("the same input gave other steps: %v, then %v", p.Describe(), again.Describe())
 			}
 		})
 	}

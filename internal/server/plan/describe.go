@@ -5,12 +5,13 @@ import (
 	"slices"
 )
 
-// Steps describes the plan for the user, with one line of text for each step.
-func (p Plan) Steps() []string {
-	if p.Strategy == MajorUpgrade && p.Downtime != "" {
+// Describe describes the plan for the user, with one line of text for each step.
+func (p Plan) Describe() []string {
+	hasUpgradeAhead := p.Strategy == MajorUpgrade && p.Downtime != "" // once the primary is upgraded, the rest has no downtime
+	switch {
+	case hasUpgradeAhead:
 		return p.upgradeTexts()
-	}
-	if p.ReplacesCluster() {
+	case p.ReplacesCluster():
 		return p.describeClusterRestore()
 	}
 
@@ -19,44 +20,39 @@ func (p Plan) Steps() []string {
 		for _, i := range t.Discard {
 			all = append(all, fmt.Sprintf("delete %s, left over from an earlier apply", i.Name))
 		}
-		switch t.Action {
-		case Create, Replace:
-			if !p.Joint { // a joint rollout, which stops all instances for one restore point, is described as a whole below
-				all = append(all, p.describeTask(t)...)
-			}
-		case Update:
-			all = append(all, fmt.Sprintf("update %s in place", t.Instance))
-		case Start:
-			if t.Restores() { // the task rolls back an interrupted update
-				newer := "a snapshot keeps newer data"
-				if len(t.Discard) == 0 { // the candidate of the interrupted update no longer exists
-					newer = "data written since then is lost"
-				}
-				all = append(all, fmt.Sprintf("restore the volumes of %s to their state before the interrupted update (%s)", t.Current.Name, newer))
-			}
-			all = append(all, "start "+t.Instance)
-		case Remove:
-			if t.Current != nil {
-				all = append(all, "scale down: delete "+t.Current.Name)
-			}
+		if !t.Creates() {
+			all = append(all, describeKept(t)...)
+		} else if !p.Joint {
+			all = append(all, p.describeNew(t, t.Steps.Forward.All())...)
 		}
 	}
-
 	if p.Joint {
 		return append(all, p.describeJointRollout()...)
 	}
 	return all
 }
 
-// TakesRestorePoint reports whether the update takes a restore point, which records the current images and data. A joint rollout, which stops all
-// instances together, always takes one.
-func (p Plan) TakesRestorePoint() bool {
-	hasVolumes := p.volumes
-	return p.Joint || (hasVolumes && slices.ContainsFunc(p.Tasks, func(t Task) bool { return t.Steps.Has(SnapshotOld) }))
+// describeKept describes a task that creates no instance.
+func describeKept(t Task) []string {
+	switch {
+	case t.Action == Update:
+		return []string{fmt.Sprintf("update %s in place", t.Instance)}
+	case t.Action == Start && t.Restores():
+		newer := "a snapshot keeps newer data"
+		if isCandidateGone := len(t.Discard) == 0; isCandidateGone {
+			newer = "data written since then is lost"
+		}
+		return []string{fmt.Sprintf("restore the volumes of %s to their state before the interrupted update (%s)", t.Current.Name, newer), "start " + t.Instance}
+	case t.Action == Start:
+		return []string{"start " + t.Instance}
+	case t.Action == Remove && t.Current != nil:
+		return []string{"scale down: delete " + t.Current.Name}
+	}
+	return nil
 }
 
-// describeTask describes the creation or replacement of one instance: step by step for an update with downtime, and otherwise in one line.
-func (p Plan) describeTask(t Task) []string {
+// describeNew describes the creation or replacement of one instance: by the given steps for an update with downtime, and otherwise in one line.
+func (p Plan) describeNew(t Task, steps []Step) []string {
 	if t.Action == Create {
 		return []string{"create " + t.Instance}
 	}
@@ -65,17 +61,15 @@ func (p Plan) describeTask(t Task) []string {
 	}
 
 	var all []string
-	for _, s := range t.Steps.All() {
-		switch {
-		case s.detail: // too detailed for a plan
-		case s == SnapshotOld && !p.volumes, s == CopyOld && len(t.Data) == 0: // the App has no volumes to snapshot, or none that moves
-		case s == CopyOld:
+	for _, s := range steps {
+		hasNothingToSnapshot := s == SnapshotOld && !p.volumes
+		if s == CopyOld {
 			for _, data := range t.Data {
 				all = append(all, "copy "+data.String())
 			}
-		default:
+		} else if !stepInfos[s].detail && !hasNothingToSnapshot {
 			all = append(all, s.Text(t))
 		}
 	}
-	return slices.Compact(all)
+	return slices.Compact(all) // a step may repeat once the details are left out
 }

@@ -39,10 +39,10 @@ func (r Request) isJoint(observed inventory.App) bool {
 // forJointRollout adapts a replica's steps to a joint rollout. It removes the steps that protect the replica's own data, because the joint rollout
 // does that for all replicas at once.
 func (s Steps) forJointRollout() Steps {
-	protectsOwnData := func(step Step) bool { return step == SnapshotOld || step == SnapshotFound || step == KeepData }
-	s.Forward, s.Back = slices.DeleteFunc(slices.Clone(s.Forward), protectsOwnData), slices.DeleteFunc(slices.Clone(s.Back), protectsOwnData)
-	if at := slices.Index(s.Forward, RouteAway); at >= 0 {
-		s.Forward[at] = WithdrawOld // there is no other replica to send the traffic to
+	s.Forward = s.Forward.Without(SnapshotOld, SnapshotFound)
+	s.Back = slices.DeleteFunc(slices.Clone(s.Back), func(step Step) bool { return step == KeepData })
+	if s.Has(RouteAway) {
+		s.Forward = s.Forward.With(Stopping, WithdrawOld, StopOld) // there is no other replica to send the traffic to
 	}
 	return s
 }
@@ -53,14 +53,12 @@ func (p Plan) describeJointRollout() []string {
 	for _, t := range p.Tasks {
 		switch t.Action {
 		case Create:
-			after = append(after, p.describeTask(t)...)
+			after = append(after, p.describeNew(t, nil)...)
 		case Replace:
-			steps := t.Steps.All()
+			steps := t.Steps.Forward.All()
 			at := slices.Index(steps, SuspendOld) // the first step after the old instance has stopped
-			t.Steps = Steps{Forward: steps[:at]}
-			before = append(before, p.describeTask(t)...)
-			t.Steps = Steps{Forward: steps[at:]}
-			after = append(after, p.describeTask(t)...)
+			before = append(before, p.describeNew(t, steps[:at])...)
+			after = append(after, p.describeNew(t, steps[at:])...)
 		}
 	}
 

@@ -296,3 +296,10 @@ func (p Plan) Outdated(i *inventory.Instance) bool {
 	return now.Previous != nil && i.Tags.Spec == now.Previous.Cold &&
 		slices.ContainsFunc(p.Tasks, func(t Task) bool { return t.Replica.Key == i.Tags.Replica && t.Generation > i.Tags.Generation })
 }
+
+// TakesRestorePoint reports whether the update takes a restore point, which records the current images and data. It doesn't know
+// Request.LeavesData, and so is true for each joint rollout.
+func (p Plan) TakesRestorePoint() bool {
+	hasVolumes := p.volumes
+	return p.Joint || (hasVolumes && slices.ContainsFunc(p.Tasks, func(t Task) bool { return t.Steps.Has(SnapshotOld) }))
+}

@@ -92,7 +92,7 @@ func TestPlansAreValidAndConverge(t *testing.T) {
 			d.execute(p, desired, 1000, 0)
 		}
 		if p := d.plan(rt, desired); !p.Empty() || p.Strategy != plan.None {
-			rt.Fatalf("after two runs without faults, the plan is %s %q, want none", p.Strategy, p.Steps())
+			rt.Fatalf("after two runs without faults, the plan is %s %q, want none", p.Strategy, p.Describe())
 		}
 		d.checkConverged(rt, desired)
 	})
@@ -186,10 +186,10 @@ func (d *fakeApp) plan(rt *rapid.T, w plan.Request) plan.Plan {
 	}
 	p := plan.Decide(kind, w, o, rendered(w))
 	if again := plan.Decide(kind, w, d.observed(), rendered(w)); !reflect.DeepEqual(again, p) {
-		rt.Fatalf("the same App and desired state result in two plans: %q and %q", p.Steps(), again.Steps())
+		rt.Fatalf("the same App and desired state result in two plans: %q and %q", p.Describe(), again.Describe())
 	}
 	for _, fault := range d.planFaults(o, w, p) {
-		rt.Errorf("%s\ninstances: %s\nplan: %s %q", fault, d, p.Strategy, p.Steps())
+		rt.Errorf("%s\ninstances: %s\nplan: %s %q", fault, d, p.Strategy, p.Describe())
 	}
 	return p
 }

@@ -10,94 +10,82 @@ import (
 // This file lists the steps that each update strategy takes for one replica, and chooses the list for a task. step.go defines the individual steps,
 // and package rollout executes them. A "cluster" here is formed by the replicas of one App, as for a replicated database.
 
-// Steps is the sequence of steps with which a strategy changes one replica.
+// Steps has the steps that change one replica, and those that undo the change.
 type Steps struct {
-	Forward []Step // run first, and can be rolled back
-	Commit  []Step // run after Forward has succeeded, and can't be rolled back
-	Back    []Step // roll back Forward, no matter how far it got
+	Forward Sequence
+	Back    []Step // roll back Forward, no matter how far it got before Committing
 }
 
-// All returns the steps of a successful rollout.
-func (s Steps) All() []Step { return slices.Concat(s.Forward, s.Commit) }
-
 // Has reports whether a successful rollout includes the step.
-func (s Steps) Has(step Step) bool { return slices.Contains(s.All(), step) }
+func (s Steps) Has(step Step) bool { return s.Forward.Has(step) }
 
-// The steps of each strategy.
 var (
 	// inPlace updates or starts an existing instance.
 	inPlace = Steps{
-		Forward: []Step{ResizeVolumes, RestoreName, Reload, VerifyReload, Configure, StartStopped},
+		Forward: Sequence{Preparing: {ResizeVolumes}, Starting: {RestoreName, Reload, VerifyReload, Configure, StartStopped}},
 		Back:    []Step{ReloadPrevious, ConfigurePrevious},
 	}
 	// creation creates the first instance of a replica.
 	creation = Steps{
-		Forward: []Step{PrepareVolumes, CreateInstance, StartInstance, JoinCluster, GetHealthy, Promote},
+		Forward: Sequence{Preparing: {PrepareVolumes, CreateInstance}, Starting: {StartInstance}, Checking: {JoinCluster, GetHealthy}, Promoting: {Promote}},
 		Back:    []Step{WithdrawNew, DrainNew, HaltNew, KeepData, RestoreFound, DeleteNew},
 	}
 	// creationOnData is creation for a replica that may inherit the volumes of a deleted App or instance.
-	creationOnData = Steps{
-		Forward: []Step{PrepareVolumes, SnapshotFound, CreateInstance, StartInstance, JoinCluster, GetHealthy, Promote},
-		Back:    creation.Back,
-	}
+	creationOnData = Steps{Forward: creation.Forward.With(Preparing, PrepareVolumes, SnapshotFound, CreateInstance), Back: creation.Back}
 	// formation is creation for the first members of a cluster.
 	formation = Steps{Forward: creation.Forward, Back: slices.Concat(creation.Back, []Step{DeleteVolumes})}
 	// blueGreen starts the new instance while the old one serves, and switches traffic once the new one is healthy.
 	blueGreen = Steps{
-		Forward: []Step{PrepareVolumes, CreateInstance, StartInstance, GetHealthy, Promote, SwitchTraffic, Settle, DrainOld, StopOld},
-		Commit:  []Step{DeleteOld},
-		Back:    []Step{Demote, StartOld, RouteBack, DrainNew, HaltNew, DeleteNew},
+		Forward: Sequence{
+			Preparing: {PrepareVolumes, CreateInstance}, Starting: {StartInstance}, Checking: {GetHealthy}, Promoting: {Promote},
+			Switching: {SwitchTraffic}, Settling: {Settle, DrainOld, StopOld}, Committing: {DeleteOld},
+		},
+		Back: []Step{Demote, StartOld, RouteBack, DrainNew, HaltNew, DeleteNew},
 	}
+	// startFirst is blueGreen for a service of a stack. A proxy keeps its connections to the old instance, so the new instance gets traffic only
+	// after DrainOld. That is why Settle, which checks that it stays healthy, comes later than in blueGreen.
+	startFirst = Steps{Forward: blueGreen.Forward.With(Settling, DrainOld, Settle, StopOld), Back: blueGreen.Back}
 	// blueGreenRenamed is blueGreen for an instance with a stable name. It stops both instances, because Incus can't rename a running
 	// instance.
 	blueGreenRenamed = Steps{
-		Forward: []Step{
-			PrepareVolumes, CreateInstance, StartInstance, GetHealthy, StopNew, RouteAway, StopOld, RenameNew, StartInstance, GetHealthy,
-			Promote, SwitchTraffic, Settle,
+		Forward: Sequence{
+			Preparing: {PrepareVolumes, CreateInstance, StartInstance, GetHealthy, StopNew}, Stopping: {RouteAway, StopOld}, Renaming: {RenameNew},
+			Starting: {StartInstance}, Checking: {GetHealthy}, Promoting: {Promote}, Switching: {SwitchTraffic}, Settling: {Settle}, Committing: {DeleteOld},
 		},
-		Commit: []Step{DeleteOld},
-		Back:   recreate.Back,
+		Back: recreate.Back,
 	}
 	// recreate stops the old instance before the new one starts. It creates the new instance beforehand, which shortens the downtime.
 	recreate = Steps{
-		Forward: []Step{
-			PrepareMove, PrepareVolumes, CreateInstance, RouteAway, StopOld, SnapshotOld, SuspendOld, RenameNew, StartInstance, JoinCluster,
-			GetHealthy, Promote, SwitchTraffic, Settle,
+		Forward: Sequence{
+			Preparing: {PrepareMove, PrepareVolumes, CreateInstance}, Stopping: {RouteAway, StopOld}, Releasing: {SnapshotOld, SuspendOld},
+			Renaming: {RenameNew}, Starting: {StartInstance}, Checking: {JoinCluster, GetHealthy}, Promoting: {Promote},
+			Switching: {SwitchTraffic}, Settling: {Settle}, Committing: {DeleteOld},
 		},
-		Commit: []Step{DeleteOld},
-		Back:   []Step{Demote, WithdrawNew, DrainNew, HaltNew, KeepData, ReleaseNew, RestoreData, ResumeOld, RouteToOld, DeleteSnapshot, DeleteNew},
+		Back: []Step{Demote, WithdrawNew, DrainNew, HaltNew, KeepData, ReleaseNew, RestoreData, ResumeOld, RouteToOld, DeleteSnapshot, DeleteNew},
 	}
 	// RecreateLate creates the new instance after the old one has stopped. This is necessary if both can't have their devices at the same
 	// time, or if a volume has to be copied.
 	RecreateLate = Steps{
-		Forward: []Step{
-			PrepareMove, PrepareVolumes, CopyAhead, RouteAway, StopOld, SnapshotOld, CopyOld, SuspendOld, CreateInstance, RenameNew,
-			StartInstance, JoinCluster, GetHealthy, Promote, SwitchTraffic, Settle,
-		},
-		Commit: recreate.Commit,
-		Back:   recreate.Back,
+		Forward: recreate.Forward.With(Preparing, PrepareMove, PrepareVolumes, CopyAhead).
+			With(Releasing, SnapshotOld, CopyOld, SuspendOld).
+			With(Renaming, CreateInstance, RenameNew),
+		Back: recreate.Back,
 	}
 	// rolling is for the strategies Drain and Quorum: the new instance joins the old one's cluster.
 	rolling = Steps{
-		Forward: []Step{CheckCluster, PrepareVolumes, CreateInstance, StartInstance, JoinCluster, GetHealthy, Promote, SwitchTraffic, Settle},
-		Commit:  []Step{DrainOld, RemoveOldMember, DeleteOld, DeleteOldVolumes},
-		Back:    []Step{Demote, HandBack, RouteBack, DrainNew, RemoveMember, HaltNew, RestoreFound, DeleteNew, DeleteVolumes},
+		Forward: Sequence{
+			Preparing: {CheckCluster, PrepareVolumes, CreateInstance}, Starting: {StartInstance}, Checking: {JoinCluster, GetHealthy}, Promoting: {Promote},
+			Switching: {SwitchTraffic}, Settling: {Settle}, Committing: {DrainOld, RemoveOldMember, DeleteOld, DeleteOldVolumes},
+		},
+		Back: []Step{Demote, HandBack, RouteBack, DrainNew, RemoveMember, HaltNew, RestoreFound, DeleteNew, DeleteVolumes},
 	}
 	// switchover is rolling for a cluster with a leader. Dependent Apps get the addresses of both instances first, because either can be the leader.
 	switchover = Steps{
-		Forward: slices.Insert(slices.Clone(rolling.Forward), slices.Index(rolling.Forward, Promote), AnnounceNew),
-		Commit:  rolling.Commit,
+		Forward: rolling.Forward.With(Promoting, AnnounceNew, Promote),
 		Back:    slices.Insert(slices.Clone(rolling.Back), slices.Index(rolling.Back, HandBack), AnnounceOld),
 	}
 	// addition adds a member to an existing cluster.
-	addition = Steps{Forward: rolling.Forward, Back: rolling.Back}
-	// startFirst is blueGreen for a service of a stack. A proxy keeps its connections to the old instance, so the new instance gets traffic only
-	// after DrainOld. That is why Settle, which checks that it stays healthy, comes later than in blueGreen.
-	startFirst = Steps{
-		Forward: []Step{PrepareVolumes, CreateInstance, StartInstance, GetHealthy, Promote, SwitchTraffic, DrainOld, Settle, StopOld},
-		Commit:  blueGreen.Commit,
-		Back:    blueGreen.Back,
-	}
+	addition = Steps{Forward: rolling.Forward.With(Committing), Back: rolling.Back}
 )
 
 // Order specifies how the steps of an App's replicas are interleaved.
@@ -195,6 +183,6 @@ func (p Plan) UndoSteps(old *inventory.Instance, disposition Disposition) []Step
 	case old.Suspended: // only a recreate update suspends the old instance
 		steps = recreate
 	}
-	isUnnecessary := func(s Step) bool { return disposition > s.upTo } // upTo is the last disposition that needs the step
+	isUnnecessary := func(s Step) bool { return disposition > stepInfos[s].upTo } // upTo is the last disposition that needs the step
 	return slices.DeleteFunc(slices.Clone(steps.Back), isUnnecessary)
 }

@@ -10,39 +10,18 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// The steps that only a major upgrade has.
-var (
-	PrepareUpgrade = Step{text: "prepare the upgrade of %s", old: true, detail: true}
-	Rehearse       = Step{text: "rehearse the upgrade on a copy of the data of %s", old: true}
-	StopStandbys   = Step{text: "stop the standbys of %s", old: true}
-	StopWriter     = Step{text: "stop %s cleanly", old: true}
-	UpgradeData    = Step{text: "copy the latest data from %s and upgrade the copy", old: true}
-	SuspendCluster = Step{text: "prevent %s and its standbys from starting", old: true, detail: true}
-	AcceptClients  = Step{text: "let clients connect to %s"}
-
-	DeleteUpgraded    = Step{text: "delete the instances that the upgrade of %s has created"}
-	DeleteClones      = Step{text: "delete the copies of the data of %s"}
-	RestartOldVersion = Step{text: "start the old version of %s again"}
-	ClearRoles        = Step{text: "end the upgrade of %s"}
-)
-
 // The steps of a major upgrade. They run only on the primary, which is determined at apply time. The other replicas then rejoin as standbys.
 var (
 	upgradeSingle = Steps{
-		Forward: []Step{
-			PrepareUpgrade, Rehearse, StopWriter, UpgradeData, SuspendOld, CreateInstance, RenameNew, StartInstance, JoinCluster, GetHealthy,
-			Promote, SwitchTraffic,
+		Forward: Sequence{
+			Preparing: {PrepareUpgrade, Rehearse}, Stopping: {StopWriter}, Releasing: {UpgradeData, SuspendOld}, Renaming: {CreateInstance, RenameNew},
+			Starting: {StartInstance}, Checking: {JoinCluster, GetHealthy}, Promoting: {Promote}, Switching: {SwitchTraffic}, Committing: {AcceptClients},
 		},
-		Commit: []Step{AcceptClients},
-		Back:   UpgradeBack,
+		Back: UpgradeBack,
 	}
 	upgradeCluster = Steps{
-		Forward: []Step{
-			PrepareUpgrade, Rehearse, StopStandbys, StopWriter, UpgradeData, SuspendCluster, CreateInstance, StartInstance, JoinCluster, GetHealthy,
-			Promote, SwitchTraffic,
-		},
-		Commit: upgradeSingle.Commit,
-		Back:   UpgradeBack,
+		Forward: upgradeSingle.Forward.With(Stopping, StopStandbys, StopWriter).With(Releasing, UpgradeData, SuspendCluster).With(Renaming, CreateInstance),
+		Back:    UpgradeBack,
 	}
 	// UpgradeBack acts on all instances of the App. Package upgrade has its functions.
 	UpgradeBack = []Step{DeleteUpgraded, DeleteClones, RestartOldVersion, ClearRoles}
@@ -111,5 +90,5 @@ func (p Plan) upgradeTexts() []string {
 		t.role = "primary"
 		standbys = []string{"create new standbys from the new primary"}
 	}
-	return slices.Concat(p.describeTask(t), standbys, []string{"delete all old instances, but keep the old data for " + retry.Text(p.policy.KeepOldFor)})
+	return slices.Concat(p.describeNew(t, t.Steps.Forward.All()), standbys, []string{"delete all old instances, but keep the old data for " + retry.Text(p.policy.KeepOldFor)})
 }

@@ -51,7 +51,7 @@ func TestPlanOfAMajorUpgrade(t *testing.T) {
 		want, rendered := desiredWeb(tc.replicas, "web/"+tc.to, "1GiB")
 		want.App.Type, want.Rollout.AllowDowntime = "postgres", true
 		p := Decide(postgresType, want, seen, rendered)
-		if said := p.Reason + strings.Join(p.Steps(), "; "); p.Strategy != tc.strategy || !strings.Contains(said, tc.says) {
+		if said := p.Reason + strings.Join(p.Describe(), "; "); p.Strategy != tc.strategy || !strings.Contains(said, tc.says) {
 			t.Errorf("%s: got %s (%s), want %s with %q", name, p.Strategy, said, tc.strategy, tc.says)
 		}
 	}

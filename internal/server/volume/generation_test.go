@@ -52,7 +52,7 @@ func TestNewMemberIsRefusedTheVolumeOfAnEarlierCluster(t *testing.T) {
 		want := Volume{Want: renderer.Volume{Name: "data", Shared: c.shared}, Name: have.Name, Pool: have.Pool}
 		var task plan.Task
 		if !c.founds {
-			task.Steps.Forward = []plan.Step{plan.CheckCluster}
+			task.Steps.Forward = plan.Sequence{{plan.CheckCluster}}
 		}
 
 		problems, err := s.Of(c.replica).checkKeptAnywhere(t.Context(), task, want)
