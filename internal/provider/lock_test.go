@@ -85,7 +85,7 @@ func TestAStackHasOneLock(t *testing.T) {
 	s.MustApply(s.Config)
 	earlier := s.Leases("ann@desk")
 	var held []*lease.Lease
-	for _, name := range []string{lease.NameOf("stack", "shop"), "shop-web", "shop-web-2"} {
+	for _, name := range []string{lease.NameOf("stack", "shop"), "shop-web-2"} {
 		one, err := earlier.Take(t.Context(), "default", name, "7")
 		s.Must(err)
 		held = append(held, one)

@@ -132,6 +132,7 @@ func Replay(t *testing.T, file string) (*World, map[string]*TestResource) {
 			image = w.Incus.AddImage(systemImages[i.Config[app.KeyType]], i.Config[app.KeyVersion])
 			replacements = append(replacements, i.Config[app.KeyImage], image)
 			w.AnswersCurl()
+			w.Incus.OnRead = ListensAsRecorded
 		case image == "" || !strings.HasPrefix(i.Name, "n"):
 			image = images["1.0.0"]
 		default:

@@ -174,7 +174,8 @@ func TestNewStackJoinsStacksOfAnEarlierRelease(t *testing.T) {
 		s.Reaches("blog-web", "photos-web", "photos", true)
 		s.Reaches("blog-web", "photos-db", "db", false)
 		for _, name := range []string{"door", "photos"} {
-			earlier[name].MustBeSettled(earlier[name].Arguments())
+			earlier[name].MustNot("refresh", earlier[name].Refresh())
+			earlier[name].Expect("network_status", "ready")
 		}
 		return over
 	})

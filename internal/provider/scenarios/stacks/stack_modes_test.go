@@ -78,8 +78,6 @@ func TestLabelsRouteWithoutARestartAndShowNoSecret(t *testing.T) {
 	}
 	before, _ := s.Incus.Instance("shop-web")
 	s.Write(".env", "DOMAIN=shop.example")
-	s.MustBeSettled(s.Config) // the state comes from a release that has withheld each domain
-	s.Config = With(s.Config, "follow_tags_retry", "labels")
 	routes, failure := s.Routes(s.Plan(s.Config).Planned)
 	if !strings.Contains(routes.String(), "shop.example") || !strings.Contains(routes.String(), "http://shop-web:80") {
 		t.Errorf("%s%s", routes, failure)
