@@ -214,7 +214,7 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 	}
 	c.Tags[app.KeyPages] = rep.next.BaselinePages.Text()
 	c.Tags[listing.Key] = listing.WithClosed(r.want.Listing, r.want.ClosesRoutes)
-	c.Tags[app.KeyRestored] = r.plan.RestorePoint
+	c.Tags[app.KeyRestored] = r.returnsTo()
 	c.Tags[app.KeyRejected] = r.rejectedTag(rep)
 	c.Tags[app.KeyPendingReturn] = r.undoPoint
 	c.Tags[app.KeyAvoidedNodes] = r.avoidsTag(rep)

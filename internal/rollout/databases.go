@@ -35,7 +35,7 @@ func (r *run) checkDatabase(ctx context.Context, rep *replica) error {
 		New: candidate, Old: rep.planned.Current, ImageEnv: r.image.Config.Env,
 		MaxUptime:    r.want.Rollout.HealthyDeadline + time.Minute, // an upper bound on the time since the candidate started
 		MayBeEmptyAt: r.want.Start.Empty,                           // the paths at which the user allows a start without data
-		IsRestore:    r.plan.RestorePoint != "",                    // the apply goes back to a restore point
+		IsRestore:    r.returnsTo() != "",                          // the apply goes back to a restore point
 	}
 	err := retry.WhileTemporary(ctx, r.Clock, func() error { return newInstance.Check(ctx, r.Incus.UseTarget("")) })
 	programMayExit := rep.next.App.Config[app.KeyExitPolicy] != ""

@@ -140,7 +140,7 @@ func (r *run) rejectedTag(rep *replica) string {
 	switch {
 	case last.Is(r.image.Fingerprint, r.image.Digest):
 		return last.RejectedDigest // the build stays the same, so an earlier rejection still applies
-	case r.plan.RestorePoint != "" && r.want.FollowTag: // otherwise follow_tag could return to the build that the user is leaving
+	case r.returnsTo() != "" && r.want.FollowTag: // otherwise follow_tag could return to the build that the user is leaving
 		return last.Digest
 	}
 	return ""

@@ -57,7 +57,7 @@ func (r *run) holdFactsOf(rep *replica) holdFacts {
 	isChanged := r.plan.Has(plan.Create, plan.Replace)
 	hasPage := slices.ContainsFunc(rep.next.BaselinePages, page.Page.IsAvailable)
 	return holdFacts{
-		RestoresData: r.restoresData(rep), IsEarly: r.want.LetsClientsInEarly(), StaysOpen: r.want.StaysOpen,
+		RestoresData: r.restoresData(rep), IsEarly: r.want.LetsClientsInEarly(), StaysOpen: r.staysOpen,
 		MayBeTunnel: r.want.Role == plan.Tunnel || (r.want.Role == plan.Unreached && !isChanged && !hasPage),
 		HasVolumes:  len(r.want.App.Volumes) > 0, HasPorts: len(r.want.App.Ports) > 0 && r.want.App.IsService(),
 	}
@@ -135,12 +135,12 @@ func (r *run) isHeldOut(rep *replica) bool {
 // stopOutdated makes an App stop for the update if it should keep running, but can't hold back its clients while it does.
 func stopOutdated(r *run, _ context.Context) error {
 	for _, rep := range r.replicas {
-		if rep.Creates() || rep.Current == nil || !r.want.KeepsRunning || r.want.StaysOpen {
+		if rep.Creates() || rep.Current == nil || !r.keepsRunning || r.staysOpen {
 			continue
 		}
 		needsNewLauncher := r.holdOf(rep).Text() != "" && container.HasOutdatedLauncher(rep.Current.Config)
 		hasOpenConnections := !r.canHold(rep) && len(r.want.App.Ports) > 0 && r.want.ProtectsWrites()
-		r.want.KeepsRunning = !needsNewLauncher && !hasOpenConnections
+		r.keepsRunning = !needsNewLauncher && !hasOpenConnections
 	}
 	return nil
 }

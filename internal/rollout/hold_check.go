@@ -15,7 +15,7 @@ import (
 func (r *run) unheldClientProblems() []inventory.Problem {
 	old := r.seen.First()
 	restoresOwnData := r.plan.Strategy == plan.Recreate && r.plan.Has(plan.Replace) && len(r.want.App.Volumes) > 0 && !r.want.App.IsService()
-	isAtRisk := restoresOwnData || (r.want.Stack == plan.StackRecreate && !r.want.StaysOpen && !r.want.Stopped)
+	isAtRisk := restoresOwnData || (r.want.Stack == plan.StackRecreate && !r.staysOpen && !r.want.Stopped)
 	if old == nil || !isAtRisk || !r.want.ProtectsWrites() || r.plan.RestorePoint != "" {
 		return nil
 	}

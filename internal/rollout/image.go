@@ -26,8 +26,8 @@ func (e *Engine) images(architectures []string) image.Finder {
 
 func imageRequest(r *run) image.Need {
 	return image.Need{
-		App: r.want.App, Kind: r.kind, Plan: r.plan, Seen: r.seen,
-		PinnedFingerprint: r.want.Expected.Fingerprint, PlannedDigest: r.want.Expected.Digest, FollowsTag: r.want.FollowTag,
+		App: r.want.App, Kind: r.kind, Plan: r.plan, Seen: r.seen, IsReturn: r.returnsTo() != "",
+		PinnedFingerprint: expectedBuild(r).Fingerprint, PlannedDigest: expectedBuild(r).Digest, FollowsTag: r.want.FollowTag,
 	}
 }
 
@@ -54,7 +54,7 @@ func getImages(g *group, ctx context.Context) error {
 
 // needsImage is also true if no instance needs the image, but its fingerprint is unknown. Otherwise the state would keep a stale one.
 func (r *run) needsImage() bool {
-	unknown := r.want.Expected.Fingerprint == "" && r.want.App.Image != "" // a service that is removed has no image
+	unknown := expectedBuild(r).Fingerprint == "" && r.want.App.Image != "" // a service that is removed has no image
 	return r.want.App.Image != plan.NoImage && (r.plan.Has(plan.Create, plan.Replace) || unknown)
 }
 

@@ -24,13 +24,13 @@ func (r *run) mayHaveWrongIndexes(rep *replica) bool {
 		return false
 	}
 	old := rep.planned.Current
-	return old == nil || r.plan.RestorePoint != "" || nextImage(r).DiffersFrom(old)
+	return old == nil || r.returnsTo() != "" || nextImage(r).DiffersFrom(old)
 }
 
 // changesDistribution reports whether the images show that the data comes from another distribution.
 func (r *run) changesDistribution(ctx context.Context, rep *replica) bool {
 	old := rep.planned.Current
-	if old == nil || r.plan.RestorePoint != "" || r.image.Config == nil {
+	if old == nil || r.returnsTo() != "" || r.image.Config == nil {
 		return false
 	}
 	before, err := r.Incus.GetImageRuntime(ctx, old.Tags.Image) // without the old image, only PostgreSQL's catalog shows a change
@@ -60,7 +60,7 @@ func (r *run) repairIndexes(ctx context.Context, rep *replica) error {
 		r.log(ctx, "rebuild the text indexes of "+name+", because its image has another distribution", app.StepLogFields())
 	}
 	count, err := server.RebuildWrongIndexes(ctx, changesDistribution)
-	isRescue := r.plan.RestorePoint != "" || r.want.Start.IsRestored
+	isRescue := r.returnsTo() != "" || r.want.Start.IsRestored
 	switch {
 	case err == nil && count > 0:
 		r.log(ctx, fmt.Sprintf("%s has rebuilt %d indexes for the sort order of its image", name, count), app.StepLogFields())

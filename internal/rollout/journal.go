@@ -133,6 +133,7 @@ func (e *Engine) startActiveInstances(ctx context.Context, wants []plan.Request)
 
 		// Drop the planned steps, and plan a start for each existing instance instead. Exceptions are instances on offline nodes (Skip), and programs
 		// that have finished (Ended).
+		g.add(r)
 		r.addReplicas(nil)
 		for _, rep := range r.replicas {
 			rep.Steps = (plan.Steps{})
@@ -140,7 +141,6 @@ func (e *Engine) startActiveInstances(ctx context.Context, wants []plan.Request)
 				rep.Action = plan.Start
 			}
 		}
-		g.add(r)
 	}
 
 	serve := func(r *run, ctx context.Context) error {

@@ -72,12 +72,6 @@ func (e *Engine) observeApp(ctx context.Context, want plan.Request, result *Resu
 		return nil, f
 	}
 
-	// A service can't keep running through the update if it has stopped instances, for example after the rollback of an interrupted apply.
-	if want.Stack == plan.StackRecreate && result.Plan.Has(plan.Start) {
-		want.KeepsRunning = false
-		want.StaysOpen = false // its published ports close too
-	}
-
 	r, err := e.newRun(ctx, want, kind, result.Plan, seen)
 	if err != nil {
 		return nil, unchanged(nil, name, "check the server", err)

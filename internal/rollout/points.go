@@ -65,6 +65,25 @@ func (g *group) plannedApps() []restore.PlannedApp {
 	return all
 }
 
+// returnsTo returns the restore point that the App's data returns to, or "". A service also takes part in a return that only others of its stack plan.
+func (r *run) returnsTo() string {
+	if target := r.group.joint.Target; target != nil {
+		return target.Name
+	}
+	return r.plan.RestorePoint
+}
+
+// expectedBuild returns the build that the App's new instances must get. In a return, that is the build in the restore point, because the image's
+// tag may point to another one by now.
+func expectedBuild(r *run) plan.Expected {
+	if target := r.group.joint.Target; target != nil {
+		if saved, _ := target.App(r.appName); saved.Image != "" && r.want.HasImage(saved.Image) {
+			return plan.Expected{Fingerprint: saved.Fingerprint, Digest: saved.Digest}
+		}
+	}
+	return r.want.Expected
+}
+
 // nextImage describes the image of the run's new instances for package restore.
 func nextImage(r *run) restore.Next {
 	return restore.Next{Version: r.image.Version, Image: r.want.App.Image, Fingerprint: r.image.Fingerprint, Digest: r.image.Digest}

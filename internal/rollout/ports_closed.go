@@ -45,7 +45,7 @@ func admitNewPorts(g *group, ctx context.Context) error {
 
 // closePorts closes the App's published ports before its instances stop.
 func closePorts(r *run, ctx context.Context) error {
-	if r.want.StaysOpen { // the service keeps running and serving during the update
+	if r.staysOpen { // the service keeps running and serving during the update
 		return nil
 	}
 	// Where possible, new connections wait during the downtime instead of being refused.
@@ -54,9 +54,9 @@ func closePorts(r *run, ctx context.Context) error {
 	r.closed = true
 	r.closedAt = r.Clock.Now()
 	switch {
-	case r.want.KeepsRunning && !slices.ContainsFunc(r.replicas, func(rep *replica) bool { return !r.startsWithPorts(rep) }):
+	case r.keepsRunning && !slices.ContainsFunc(r.replicas, func(rep *replica) bool { return !r.startsWithPorts(rep) }):
 		return failedTo("close its ports", r.router.ClosePortsExceptNAT(ctx))
-	case r.want.KeepsRunning:
+	case r.keepsRunning:
 		return failedTo("close its ports", r.router.ClosePortsAtOnce(ctx))
 	}
 	return failedTo("close its ports", r.router.ClosePorts(ctx))
@@ -123,7 +123,7 @@ func closePortsAgain(b *rollback, ctx context.Context) error {
 }
 
 func closePortsAgainUnlessKept(b *rollback, ctx context.Context) error {
-	if b.want.KeepsRunning {
+	if b.keepsRunning {
 		return nil
 	}
 	return closePortsAgain(b, ctx)

@@ -45,7 +45,7 @@ func (r *run) prepare(ctx context.Context) error {
 	if err != nil {
 		return r.unchangedFailure(inventory.ErrRefused, "choose nodes for its replicas", err)
 	}
-	r.want.Spots, err = allocateAddresses(ctx, r, nodes) // Spots holds the placement of each replica, including its address
+	r.spots, err = allocateAddresses(ctx, r, nodes)
 	if err != nil {
 		return r.unchangedFailure(nil, "get addresses for its replicas", err)
 	}

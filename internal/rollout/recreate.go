@@ -25,15 +25,8 @@ import (
 
 // createAll creates the App's new instances, without starting them, while the old ones still serve.
 func createAll(r *run, ctx context.Context) error {
-	g := r.group
 	for _, rep := range r.replicas {
-		rep.point = g.joint.Point
-		// An added replica is monitored after its promotion (Settle) only if the group already exists, so that there is a version to roll back to.
-		isNewGroup := g.joint.HasNoInstances
-		if rep.Action == plan.Create && !isNewGroup {
-			rep.Steps.Forward = rep.Steps.Forward.With(plan.Settling, plan.Settle)
-			rep.todo = rep.Steps.Forward
-		}
+		rep.point = r.group.joint.Point
 	}
 
 	if err := r.forEachReplica(ctx, createParallel, plan.Replace, through(r, plan.Preparing)); err != nil {
@@ -47,7 +40,7 @@ func createAll(r *run, ctx context.Context) error {
 //
 // An App that keeps running holds back its clients instead, at the moment at which it would stop.
 func stopAll(r *run, ctx context.Context) error {
-	if r.want.KeepsRunning {
+	if r.keepsRunning {
 		if err := r.holdKept(ctx); err != nil {
 			return err
 		}
@@ -103,7 +96,7 @@ func suspendAll(r *run, ctx context.Context) error {
 	if err := closeKeptPorts(r, ctx); err != nil {
 		return err
 	}
-	if !r.want.KeepsRunning {
+	if !r.keepsRunning {
 		if err := r.holdKept(ctx); err != nil {
 			return err
 		}
@@ -242,7 +235,7 @@ func (r *run) checkKept(ctx context.Context, rep *replica) error {
 	stays := rep.Action == plan.Leave || rep.Action == plan.Update || (rep.Action == plan.Start && r.isHeldOut(rep))
 	tookRestorePoint := r.group.joint.mayHaveJournal
 	programHasFinished := r.want.Ended
-	isUnchecked := r.want.KeepsRunning || r.isHeldOut(rep)
+	isUnchecked := r.keepsRunning || r.isHeldOut(rep)
 	if !isUnchecked || !tookRestorePoint || !stays || programHasFinished {
 		return nil
 	}
@@ -267,7 +260,7 @@ func (r *run) restartKept(ctx context.Context, rep *replica) error {
 
 // stopUnlessKept is stopAll for an update that can't touch data, in which the Apps that keep running need not hold back their clients.
 func stopUnlessKept(r *run, ctx context.Context) error {
-	if r.want.KeepsRunning {
+	if r.keepsRunning {
 		return nil
 	}
 	return stopAll(r, ctx)
@@ -286,7 +279,7 @@ func settleAll(r *run, ctx context.Context) error {
 func stopKept(b *rollback, ctx context.Context) error {
 	for _, rep := range b.replicas {
 		tookRestorePoint := b.group.joint.mayHaveJournal
-		if b.want.KeepsRunning && tookRestorePoint && rep.Current != nil {
+		if b.keepsRunning && tookRestorePoint && rep.Current != nil {
 			rep.paused = true // restart it, because it may have cached data that the rollback discards
 		}
 		if rep.paused {

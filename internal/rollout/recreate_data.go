@@ -23,8 +23,8 @@ import (
 // Apps outside the group, such as a database, whose data is part of the restore point. A build is an exact version of an image. Of a replica,
 // rep.Current is the old instance and rep.next the new one. A run is the part of the rollout that concerns one App.
 
-// prepareRestorePoint determines the volumes and upstreams of the group's restore point. If the request restores an earlier restore point
-// (g.Target), it also pins each App to the image build recorded there.
+// prepareRestorePoint determines the volumes and upstreams of the group's restore point. It also finds the earlier one that the user has asked
+// to restore, if any.
 func prepareRestorePoint(g *group, ctx context.Context) (err error) {
 	if !g.isJoint() { // the replicas are replaced one by one, so there is no restore point for the whole group
 		return nil
@@ -40,15 +40,6 @@ func prepareRestorePoint(g *group, ctx context.Context) (err error) {
 	}
 	g.joint.Upstreams = slices.DeleteFunc(g.joint.Upstreams, func(a inventory.App) bool { return g.hasApp(a.Name) })
 
-	if g.joint.Target == nil {
-		return nil
-	}
-	for _, r := range g.runs {
-		r.plan.RestorePoint = g.joint.Target.Name
-		if saved, _ := g.joint.Target.App(r.appName); saved.Image != "" && r.want.HasImage(saved.Image) { // the image's tag may point to another build by now
-			r.want.Expected.Fingerprint, r.want.Expected.Digest = saved.Fingerprint, saved.Digest
-		}
-	}
 	return nil
 }
 
@@ -162,7 +153,7 @@ func (g *group) instanceNames() (existing, added []string) {
 	}
 	for _, r := range g.runs {
 		for _, rep := range r.replicas {
-			if rep.Current != nil && !r.want.KeepsRunning {
+			if rep.Current != nil && !r.keepsRunning {
 				existing = append(existing, rep.Current.Name)
 			} else if rep.Current == nil && rep.Creates() {
 				added = append(added, rep.next.Name)
@@ -177,7 +168,7 @@ func (g *group) volumeUsers() (u restore.Users) {
 	u.Stopped, _ = g.instanceNames()
 	for _, r := range g.runs {
 		for _, rep := range r.replicas {
-			if rep.Current != nil && r.want.KeepsRunning && len(r.want.App.Volumes) > 0 {
+			if rep.Current != nil && r.keepsRunning && len(r.want.App.Volumes) > 0 {
 				u.Running = append(u.Running, rep.Current.Name)
 			}
 		}
@@ -217,7 +208,7 @@ func copyFolders(r *run, ctx context.Context) error {
 // stopped. It runs after the restore point is taken, so that a rollback undoes it.
 func shareVolumes(r *run, ctx context.Context) error {
 	for _, rep := range r.replicas {
-		if rep.Action == plan.Remove || r.want.KeepsRunning || !r.group.mayMixUserIDs() {
+		if rep.Action == plan.Remove || r.keepsRunning || !r.group.mayMixUserIDs() {
 			continue
 		}
 		if err := rep.volumes.ShareAcrossIDs(ctx); err != nil {

@@ -52,7 +52,7 @@ func (g *group) rehearsal() []plan.Request {
 			want.Start.Tries = max(want.Start.Tries, plan.TriesAfter(neededRetry))
 		}
 
-		apps = append(apps, Planned{Want: r.want, Plan: r.plan})
+		apps = append(apps, r.asPlanned())
 		wants = append(wants, want)
 	}
 

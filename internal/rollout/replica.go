@@ -75,7 +75,7 @@ func (r *run) addReplicas(nodes map[string]string) {
 	for _, t := range r.plan.Tasks {
 		key := t.Replica.Key
 		rep := &replica{Task: t, planned: t, want: r.plan.Rendered[key], node: cmp.Or(r.site.NodeOf(t), nodes[key])}
-		rep.spot = r.want.Spots[key]
+		rep.spot = r.spots[key]
 		rep.next = health.Monitored{Name: r.plan.InitialName(t), App: r.want.AppOf(key)}
 		rep.volumes = r.volumes.OfTask(r.seen, t, rep.node)
 		if rep.Creates() {
@@ -84,11 +84,12 @@ func (r *run) addReplicas(nodes map[string]string) {
 		if t.Action == plan.Leave && t.Current != nil && !r.want.Stopped { // an interrupted apply may have promoted it
 			rep.pausesRestarts = t.Current.RestartsPaused && t.Current.Running()
 		}
-		if rep.Steps.Has(plan.PrepareMove) {
-			if rep.volumes.FindMoves(t.Current); len(rep.volumesChangingNode()) > 0 {
-				rep.Steps = plan.RecreateLate
-			}
+		found := plan.Findings{JoinsExistingGroup: r.group.isJoint() && !r.group.joint.HasNoInstances}
+		if t.Steps.Has(plan.PrepareMove) {
+			rep.volumes.FindMoves(t.Current)
+			found.VolumesChangeNode = len(rep.volumesChangingNode()) > 0
 		}
+		rep.Steps = r.plan.StepsOf(t, found)
 		rep.todo = rep.Steps.Forward
 		r.replicas = append(r.replicas, rep)
 	}
@@ -133,7 +134,7 @@ func (rep *replica) serving() *inventory.Instance {
 
 // noteHandover measures the time since the downtime began, once, if this apply has stopped the replica as a later update would.
 func (r *run) noteHandover(rep *replica, began time.Time) {
-	usual := r.plan.Strategy != plan.MajorUpgrade && r.plan.RestorePoint == "" && !rep.volumes.Moves()
+	usual := r.plan.Strategy != plan.MajorUpgrade && r.returnsTo() == "" && !rep.volumes.Moves()
 	if usual && rep.handover == 0 && !rep.stopped.IsZero() && rep.planned.Current != nil && rep.planned.Current.Running() {
 		rep.handover = r.Clock.Now().Sub(began)
 	}

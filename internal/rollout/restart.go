@@ -131,6 +131,7 @@ func (e *Engine) newIdleRun(ctx context.Context, want plan.Request, seen invento
 	if err != nil {
 		return nil, err
 	}
+	newGroup([]plan.Request{want}).add(r)
 	r.addReplicas(nil) // nil: no new instance needs a node
 	// Unlike in an update, a restarted member keeps its data, so give it time to write that data to disk.
 	if r.members != nil {

@@ -37,7 +37,11 @@ type run struct {
 	checker *health.Checker
 	turn    *schedule.App
 
+	keepsRunning bool // its instances run while the others of a joint rollout are down
+	staysOpen    bool // so do its published ports
+
 	// Set by prepare.
+	spots      map[string]plan.Placement // of each replica, with its address
 	image      image.Image
 	containers *container.Setup // nil unless the run creates instances of a container image
 	replicas   []*replica
@@ -66,6 +70,9 @@ func (e *Engine) newRun(ctx context.Context, want plan.Request, kind renderer.Re
 	}
 	r := &run{scope: e.newScope(want.App.Name), id: e.runID(), want: want, kind: kind, plan: p, seen: seen, site: at, turn: e.newScheduleEntry(want)}
 	r.began = e.Clock.Now()
+	r.spots = want.Spots
+	r.keepsRunning = want.KeepsRunning && !want.MustStop(p)
+	r.staysOpen = want.StaysOpen && !want.MustStop(p)
 	r.instances.StopTimeout = want.App.Lifecycle.StopTimeout
 	env := e.volumeEnv(r.id, r.warn)
 	env.Note = r.addWarnings

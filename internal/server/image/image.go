@@ -61,7 +61,9 @@ type Need struct {
 	App  renderer.App
 	Kind renderer.Renderer // the App's type
 	Plan plan.Plan
-	Seen inventory.App // the App's current state on the server
+	// IsReturn is set if the data returns to a restore point, which allows an older version.
+	IsReturn bool
+	Seen     inventory.App // the App's current state on the server
 	// PinnedFingerprint pins the image, in case its name now refers to another image. If it is empty, App.Image is resolved.
 	PinnedFingerprint string
 	// PlannedDigest is the build that the plan announced for a followed tag, or empty if there is none.

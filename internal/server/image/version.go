@@ -139,7 +139,7 @@ func (s *lookup) versionProblems(ctx context.Context) []inventory.Problem {
 
 	// Check the step from each running version, unless the plan also returns the data to an earlier restore point.
 	for _, from := range s.replacedVersions(ctx) {
-		if err := CheckStep(s.Kind.Type().Versions, from, inImage, s.Plan.Strategy == plan.MajorUpgrade); err != nil && s.Plan.RestorePoint == "" {
+		if err := CheckStep(s.Kind.Type().Versions, from, inImage, s.Plan.Strategy == plan.MajorUpgrade); err != nil && !s.IsReturn {
 			return problem(isReliable, err)
 		}
 	}

@@ -121,12 +121,8 @@ func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered m
 	p.classify(want, exclusive)
 	p.checkUpgrade(seen, want.DesiredState)
 	p.Joint = p.Strategy == Recreate && want.isJoint(seen) && (p.Has(Replace) || (want.App.IsService() && p.Has(Create)))
-	for n := range p.Tasks {
-		t := &p.Tasks[n]
-		t.Steps = p.stepsOf(*t)
-		if p.Joint {
-			t.Steps = t.Steps.forJointRollout()
-		}
+	for n, t := range p.Tasks {
+		p.Tasks[n].Steps = p.StepsOf(t, Findings{})
 	}
 	if p.StableNames && p.Strategy == BlueGreen && p.Has(Replace) {
 		p.Downtime = "a few seconds"

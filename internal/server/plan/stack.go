@@ -58,3 +58,7 @@ const (
 	// Tunnel is a service that is known to fetch requests in that way.
 	Tunnel
 )
+
+// MustStop reports whether a service has to stop and close its ports despite KeepsRunning and StaysOpen, because some of its instances are stopped
+// already, for example after the rollback of an interrupted apply.
+func (r Request) MustStop(p Plan) bool { return r.Stack == StackRecreate && p.Has(Start) }

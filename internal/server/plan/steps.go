@@ -63,9 +63,9 @@ var (
 		},
 		Back: []Step{Demote, WithdrawNew, DrainNew, HaltNew, KeepData, ReleaseNew, RestoreData, ResumeOld, RouteToOld, DeleteSnapshot, DeleteNew},
 	}
-	// RecreateLate creates the new instance after the old one has stopped. This is necessary if both can't have their devices at the same
+	// recreateLate creates the new instance after the old one has stopped. This is necessary if both can't have their devices at the same
 	// time, or if a volume has to be copied.
-	RecreateLate = Steps{
+	recreateLate = Steps{
 		Forward: recreate.Forward.With(Preparing, PrepareMove, PrepareVolumes, CopyAhead).
 			With(Releasing, SnapshotOld, CopyOld, SuspendOld).
 			With(Renaming, CreateInstance, RenameNew),
@@ -108,8 +108,26 @@ func orderOf(class app.Class) Order {
 	return OneAtATime // the old instance must stop before the new one starts
 }
 
-// stepsOf returns the steps for a task. They are empty if the task neither creates, replaces, updates nor starts an instance.
-func (p Plan) stepsOf(t Task) Steps {
+// Findings are the facts about a task that only the apply knows. A plan assumes the zero value.
+type Findings struct {
+	VolumesChangeNode  bool // the new instance attaches a volume of the old one on another node
+	JoinsExistingGroup bool // a joint rollout adds the replica to Apps that already have instances
+}
+
+// StepsOf returns the steps for a task. They are empty if the task neither creates, replaces, updates nor starts an instance.
+func (p Plan) StepsOf(t Task, found Findings) Steps {
+	steps := p.ownSteps(t, found)
+	if p.Joint {
+		steps = steps.forJointRollout()
+	}
+	if t.Action == Create && found.JoinsExistingGroup { // there is a version to roll back to, so the new instance is monitored like any other
+		steps.Forward = steps.Forward.With(Settling, Settle)
+	}
+	return steps
+}
+
+// ownSteps returns the steps for a task outside a joint rollout.
+func (p Plan) ownSteps(t Task, found Findings) Steps {
 	switch {
 	case t.Action == Update, t.Action == Start:
 		return inPlace
@@ -121,11 +139,12 @@ func (p Plan) stepsOf(t Task) Steps {
 		return p.upgradeSteps()
 	}
 
+	// Two instances can't have the same fixed address, a volume that moves is only complete once the old instance has stopped, and pools such as
+	// Ceph RBD attach a volume on only one node.
 	_, hasFixedAddresses := app.WithoutAddresses(p.Rendered[t.Replica.Key].Spec.Devices)
 	movesData := len(t.Data) > 0
-	// Two instances can't have the same fixed address, and a volume that moves is only complete once the old instance has stopped.
-	if p.Order == OneAtATime && (hasFixedAddresses || movesData) {
-		return RecreateLate
+	if p.Order == OneAtATime && (hasFixedAddresses || movesData || found.VolumesChangeNode) {
+		return recreateLate
 	}
 	return p.replacementSteps()
 }
