@@ -22,6 +22,11 @@ import (
 // This file decides when the filters of control ports are updated; see package controlport. A new instance is admitted as soon as it has an address, by
 // its own cluster and by its upstreams. Deleted instances are removed at the end of the apply.
 
+// admission keeps the filters of an App and of its upstreams in step with the App's instances.
+type admission struct{ *run }
+
+func admissionOf(r *run) admission { return admission{r} }
+
 func (e *Engine) portFilters(name string) portfilter.Updater {
 	return portfilter.Updater{Incus: e.Incus, Instances: e.Instances(), App: name}
 }
@@ -50,16 +55,16 @@ func (e *Engine) updateUpstreamFilters(ctx context.Context, all inventory.Projec
 	return err
 }
 
-func (r *run) controlPorts() []renderer.ControlPort {
-	return controlport.PortsOf(r.kind, r.want.App, r.want.Endpoint)
+func (a admission) controlPorts() []renderer.ControlPort {
+	return controlport.PortsOf(a.kind, a.want.App, a.want.Endpoint)
 }
 
 // admitNew calls admit once for the new instance of a replica. The software of a member starts only when it joins, and so never runs without its filter.
-func (r *run) admitNew(ctx context.Context, rep *replica) error {
+func (a admission) admitNew(ctx context.Context, rep *replica) error {
 	if rep.admittedAs == rep.next.Name {
 		return nil
 	}
-	if err := r.admit(ctx, &rep.next, rep.deadline); err != nil {
+	if err := a.admit(ctx, &rep.next, rep.deadline); err != nil {
 		return err
 	}
 	rep.admittedAs = rep.next.Name
@@ -67,63 +72,63 @@ func (r *run) admitNew(ctx context.Context, rep *replica) error {
 }
 
 // admit lets an instance that has just started reach the control ports of its cluster and of its upstreams, and closes its own.
-func (r *run) admit(ctx context.Context, started *health.Monitored, deadline time.Time) error {
-	upstreams := r.want.App.Named()
-	isClient := slices.ContainsFunc(upstreams, func(name string) bool { return hasPortFilter(r.seen.Project, name) })
-	if r.want.App.IsService() || (!isClient && len(r.controlPorts()) == 0) {
+func (a admission) admit(ctx context.Context, started *health.Monitored, deadline time.Time) error {
+	upstreams := a.want.App.Named()
+	isClient := slices.ContainsFunc(upstreams, func(name string) bool { return hasPortFilter(a.seen.Project, name) })
+	if a.want.App.IsService() || (!isClient && len(a.controlPorts()) == 0) {
 		return nil
 	}
-	if err := r.checker.AwaitAddress(ctx, started, deadline); err != nil {
+	if err := a.checker.AwaitAddress(ctx, started, deadline); err != nil {
 		return err
 	}
 
-	if ports := r.controlPorts(); len(ports) > 0 {
-		u := r.engine.portFilters(r.appName)
+	if ports := a.controlPorts(); len(ports) > 0 {
+		u := a.engine.portFilters(a.appName)
 		u.Tolerates = func(member string) bool { return member != started.Name }
-		if err := r.engine.updatePortFilters(ctx, u, portfilter.AtLeast(ports)); err != nil {
+		if err := a.engine.updatePortFilters(ctx, u, portfilter.AtLeast(ports)); err != nil {
 			return err
 		}
 	}
-	return r.engine.updateUpstreamFilters(ctx, r.seen.Project, upstreams, r.want.App)
+	return a.engine.updateUpstreamFilters(ctx, a.seen.Project, upstreams, a.want.App)
 }
 
 // closeControlPorts ends a successful rollout. Afterwards, the App's control ports admit only the instances that exist. A deployed cluster gets its first
 // filter here.
-func (r *run) closeControlPorts(ctx context.Context) error {
-	ports := r.controlPorts()
-	if r.plan.Empty() || (len(ports) == 0 && !hasPortFilter(r.seen.Project, r.appName)) {
+func (a admission) closeControlPorts(ctx context.Context) error {
+	ports := a.controlPorts()
+	if a.plan.Empty() || (len(ports) == 0 && !hasPortFilter(a.seen.Project, a.appName)) {
 		return nil
 	}
-	if !portfilter.AllowsHook(r.site.Rules) {
-		r.warn("Control ports reopen at a restart", "the project forbids the hook that closes them when an instance starts. "+
+	if !portfilter.AllowsHook(a.site.Rules) {
+		a.warn("Control ports reopen at a restart", "the project forbids the hook that closes them when an instance starts. "+
 			"Set restricted.containers.lowlevel = allow in the project, and apply.")
 	}
 
 	err := uninterrupted(ctx, func(ctx context.Context) error {
-		return r.engine.updatePortFilters(ctx, r.engine.portFilters(r.appName), portfilter.Exactly(ports))
+		return a.engine.updatePortFilters(ctx, a.engine.portFilters(a.appName), portfilter.Exactly(ports))
 	})
 	if err != nil {
-		return r.partwayFailure("close its control ports", "", err)
+		return a.partwayFailure("close its control ports", "", err)
 	}
 	return nil
 }
 
 // revokeUnusedAccess ends an apply, whether it has succeeded or not. Afterwards, no port admits the instances that it has deleted. A failure is only a
 // warning, because the next plan shows what remains.
-func (r *run) revokeUnusedAccess(ctx context.Context, outcome error) {
-	if r.want.App.IsService() || r.plan.Empty() || errors.Is(outcome, lease.ErrLost) {
+func (a admission) revokeUnusedAccess(ctx context.Context, outcome error) {
+	if a.want.App.IsService() || a.plan.Empty() || errors.Is(outcome, lease.ErrLost) {
 		return
 	}
 	ctx, stop := retry.Detached(ctx, retry.FollowersTimeout)
 	defer stop()
-	r.engine.revokeAccess(ctx, r.seen, r.want.App.Named(), r.warn)
+	a.engine.revokeAccess(ctx, a.seen, a.want.App.Named(), a.warn)
 
-	if outcome == nil || len(r.controlPorts()) == 0 {
+	if outcome == nil || len(a.controlPorts()) == 0 {
 		return
 	}
 	// After a rollback, the members may have the former ports or the new ones.
-	if err := r.engine.updatePortFilters(ctx, r.engine.portFilters(r.appName), portfilter.Unchanged); err != nil {
-		r.warn("Cleanup incomplete", "%s. Apply again.", err)
+	if err := a.engine.updatePortFilters(ctx, a.engine.portFilters(a.appName), portfilter.Unchanged); err != nil {
+		a.warn("Cleanup incomplete", "%s. Apply again.", err)
 	}
 }
 

@@ -27,21 +27,32 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
+// creation has the steps that create a replica's new instance, give it its final name, and start it.
+type creation struct {
+	*run
+	rep *replica
+
+	files      []renderer.File     // to write to the new instance
+	lacksFiles bool                // it gets them after its rename
+	upstreams  inventory.Upstreams // the addresses in its configuration
+}
+
 // prepareMove deletes what an interrupted move to another pool or node has left behind: its old instance, the source volumes, and
 // incomplete copies. They would be in the way of this move.
-func (r *run) prepareMove(ctx context.Context, rep *replica) error {
+func (c *creation) prepareMove(ctx context.Context) error {
+	rep := c.rep
 	if !rep.volumes.Moves() {
 		return nil
 	}
 	rep.stage = attempted
 	staying := rep.Task
 	staying.Action = plan.Leave
-	volumes := r.volumes.OfTask(r.seen, staying, rep.Current.Node)
+	volumes := c.volumes.OfTask(c.seen, staying, rep.Current.Node)
 	for _, i := range rep.Discard {
 		if i.Tags.Phase != app.Active {
 			continue
 		}
-		if err := r.deleteWithSources(ctx, volumes, i); err != nil {
+		if err := c.deleteWithSources(ctx, volumes, i); err != nil {
 			return fmt.Errorf("could not finish moving its volumes to another pool or node after an interrupted apply: %w", err)
 		}
 	}
@@ -49,27 +60,29 @@ func (r *run) prepareMove(ctx context.Context, rep *replica) error {
 }
 
 // prepareVolumes creates the volumes that the new instance needs.
-func (r *run) prepareVolumes(ctx context.Context, rep *replica) error {
+func (c *creation) prepareVolumes(ctx context.Context) error {
+	rep := c.rep
 	rep.stage = attempted
-	if r.image.IsOCI {
-		rep.volumes.Owner, rep.volumes.Open = r.containers.ConfiguredUser(rep.want.Spec), true
-		rep.volumes.UID, rep.volumes.GID = r.containers.User(rep.want.Spec)
+	if c.image.IsOCI {
+		rep.volumes.Owner, rep.volumes.Open = c.containers.ConfiguredUser(rep.want.Spec), true
+		rep.volumes.UID, rep.volumes.GID = c.containers.User(rep.want.Spec)
 	}
 	if rep.Current != nil {
-		rep.volumes.DataFolders = r.want.DataFolders(rep.Current, r.image.Config)
+		rep.volumes.DataFolders = c.want.DataFolders(rep.Current, c.image.Config)
 	}
 	return rep.volumes.Provide(ctx)
 }
 
-func (r *run) snapshotFound(ctx context.Context, rep *replica) error {
+func (c *creation) snapshotFound(ctx context.Context) error {
+	rep := c.rep
 	if rep.Candidate != nil {
 		return nil // the apply that created the candidate has taken the snapshots
 	}
-	p := plannedAppOf(r).BeforeFirst(rep.volumes)
-	if r.changesBuild(rep) {
-		p = plannedAppOf(r).BeforeInheriting(rep.volumes, r.want.LastRan[rep.Replica.Key], nextImage(r))
+	p := plannedAppOf(c.run).BeforeFirst(rep.volumes)
+	if c.changesBuild(rep) {
+		p = plannedAppOf(c.run).BeforeInheriting(rep.volumes, c.want.LastRan[rep.Replica.Key], nextImage(c.run))
 	}
-	if err := r.pointStore().Take(ctx, p); err != nil {
+	if err := c.pointStore().Take(ctx, p); err != nil {
 		return err
 	}
 	rep.found = p
@@ -77,51 +90,53 @@ func (r *run) snapshotFound(ctx context.Context, rep *replica) error {
 }
 
 // create creates the new instance as a candidate and pushes its files. If an earlier run left a candidate, create uses that instead.
-func (r *run) create(ctx context.Context, rep *replica) error {
-	rep.deadline = r.Clock.Now().Add(r.want.Rollout.HealthyDeadline)
-	if c := rep.Candidate; c != nil {
-		rep.next.Seen = c
-		rep.node = c.Node
-		rep.found.Name = c.Config[app.KeyFound]
+func (c *creation) create(ctx context.Context) error {
+	rep := c.rep
+	rep.deadline = c.Clock.Now().Add(c.want.Rollout.HealthyDeadline)
+	if left := rep.Candidate; left != nil {
+		rep.next.Seen = left
+		rep.node = left.Node
+		rep.found.Name = left.Config[app.KeyFound]
 		rep.stage, rep.next.Started = started, true
 		// Adopt the candidate by tagging it with our run ID. If the run that created it is still active, it sees the new ID and stops.
-		tags := map[string]string{app.KeyRun: r.id, app.KeyFirstRun: c.FirstRun(), app.KeyPending: r.group.rolloutID}
-		tags[launcher.HoldKey] = r.holdTag(rep)
-		tags[app.KeyRebuilds] = cmp.Or(c.Config[app.KeyRebuilds], r.rebuildsTag(rep))
-		return r.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, tags)
+		tags := map[string]string{app.KeyRun: c.id, app.KeyFirstRun: left.FirstRun(), app.KeyPending: c.group.rolloutID}
+		tags[launcher.HoldKey] = holderOf(c.run).holdTag(rep)
+		tags[app.KeyRebuilds] = cmp.Or(left.Config[app.KeyRebuilds], rep.creation.rebuildsTag())
+		return c.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, tags)
 	}
 	binding, inPlace := rep.want.Spec.InPlace.Binding, rep.want.Spec.InPlace.Files
 	if binding != "" {
 		var err error
-		inPlace, rep.upstreams, err = r.engine.newUpstreams().Files(ctx, r.kind, rep.next.App, rep.Replica.Key)
+		inPlace, c.upstreams, err = c.engine.newUpstreams().Files(ctx, c.kind, rep.next.App, rep.Replica.Key)
 		if err != nil {
 			return err
 		}
-		for _, name := range traffic.NamesWithout(rep.upstreams) {
-			r.warn(traffic.NoReplicas, "upstream %s (App %q) has no running replica with an address.", name, rep.upstreams[name].App)
+		for _, name := range traffic.NamesWithout(c.upstreams) {
+			c.warn(traffic.NoReplicas, "upstream %s (App %q) has no running replica with an address.", name, c.upstreams[name].App)
 		}
 	}
 	rep.want.Spec = rep.next.App.WrittenPaths.Apply(rep.want.Spec)
-	files := slices.Concat(rep.want.Spec.Files, inPlace, r.containers.Files(rep.want.Spec))
-	issuer, issues := r.kind.(renderer.Issuer)
-	post := r.post(rep)
-	post.Config = inventory.Patched(post.Config, r.monitoringTags(ctx, rep, post.Config, r.watchOf(ctx, rep, post.Config)))
-	records, err := r.recordsFor(ctx, rep, post.Config)
+	files := slices.Concat(rep.want.Spec.Files, inPlace, c.containers.Files(rep.want.Spec))
+	issuer, issues := c.kind.(renderer.Issuer)
+	post := c.post()
+	m, key := monitoringOf(c.run), rep.Replica.Key
+	post.Config = inventory.Patched(post.Config, m.tags(ctx, key, post.Config, m.watchOf(ctx, key, post.Config)))
+	records, err := rep.creation.recordsFor(ctx, post.Config)
 	if err != nil {
 		return err
 	}
 	files = append(files, records...)
 	rep.log = logs.In(post.Devices)
-	fills := r.image.IsOCI && rep.volumes.Unused()
+	fills := c.image.IsOCI && rep.volumes.Unused()
 	// Create and start the instance in one request if nothing has to be done in between.
-	needsMore := len(files) > 0 || issues || r.image.IsOCI
-	post.Start = r.site.StartsOnCreate && !needsMore && rep.node != "" && r.plan.Strategy != plan.Recreate
+	needsMore := len(files) > 0 || issues || c.image.IsOCI
+	post.Start = c.site.StartsOnCreate && !needsMore && rep.node != "" && c.plan.Strategy != plan.Recreate
 	node := ""
-	if r.site.Mode == fleet.Cluster {
+	if c.site.Mode == fleet.Cluster {
 		node = rep.node
 	}
 	devices := settings.Devices(rep.want.Spec, rep.volumes.All())
-	rep.requested.creation, err = container.Create(ctx, r.instances, node, post, devices, rep.deadline)
+	rep.requested.creation, err = container.Create(ctx, c.instances, node, post, devices, rep.deadline)
 	if !errors.Is(err, inventory.ErrExists) {
 		mask.Of(ctx).Created(post.Name)
 	}
@@ -129,7 +144,7 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 		return err
 	}
 	rep.stage = created
-	rep.deadline = r.Clock.Now().Add(r.want.Rollout.HealthyDeadline) // a slow server takes minutes to unpack an image
+	rep.deadline = c.Clock.Now().Add(c.want.Rollout.HealthyDeadline) // a slow server takes minutes to unpack an image
 	if rep.requested.creation.Started {
 		rep.stage, rep.next.Started = started, true
 		return nil
@@ -140,61 +155,63 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 		}
 	}
 	if issues {
-		issued, err := issuer.Issue(rep.next.App, rep.identity(), r.Clock.Now())
+		issued, err := issuer.Issue(rep.next.App, rep.identity(), c.Clock.Now())
 		if err != nil {
 			return fmt.Errorf("could not generate its files: %w", err)
 		}
 		files = append(files, issued...)
 	}
-	if err := r.containers.GiveSecrets(ctx, r.Incus, rep.next.Name, files); err != nil {
+	if err := c.containers.GiveSecrets(ctx, c.Incus, rep.next.Name, files); err != nil {
 		return err
 	}
-	rep.files = renderer.OnRootDisk(files)
+	c.files = renderer.OnRootDisk(files)
 	if rep.Steps.Has(plan.SuspendOld) && rep.next.Name != rep.Instance {
-		return r.pushAhead(ctx, rep)
+		return c.pushAhead(ctx)
 	}
-	return r.pushFiles(ctx, rep)
+	return c.pushFiles(ctx)
 }
 
 // pushAhead is pushFiles for an instance that is renamed in the downtime. It leaves the files to renameNew if they have the addresses of
 // upstreams, which may still change, or if a snapshot is forbidden or would copy the root disk.
-func (r *run) pushAhead(ctx context.Context, rep *replica) error {
-	_, devices := r.site.Expand(rep.want.Spec)
-	takesSnapshot := r.site.Rules.AllowsInstanceSnapshots() && r.hasQuickSnapshots(ctx, devices)
-	savesTime := len(rep.files) > 0 && rep.todo.Has(plan.SuspendOld)
-	rep.lacksFiles = !savesTime || rep.want.Spec.InPlace.Binding != "" || !takesSnapshot
-	if rep.lacksFiles {
+func (c *creation) pushAhead(ctx context.Context) error {
+	rep := c.rep
+	_, devices := c.site.Expand(rep.want.Spec)
+	takesSnapshot := c.site.Rules.AllowsInstanceSnapshots() && c.hasQuickSnapshots(ctx, devices)
+	savesTime := len(c.files) > 0 && rep.todo.Has(plan.SuspendOld)
+	c.lacksFiles = !savesTime || rep.want.Spec.InPlace.Binding != "" || !takesSnapshot
+	if c.lacksFiles {
 		return nil
 	}
 
-	if err := r.pushFiles(ctx, rep); err != nil {
+	if err := c.pushFiles(ctx); err != nil {
 		return err
 	}
-	return r.instances.EndFileServer(ctx, rep.next.Name)
+	return c.instances.EndFileServer(ctx, rep.next.Name)
 }
 
 // outsideImage matches the paths of disks that no link of an image can affect.
 var outsideImage = regexp.MustCompile(`^/?$|^/(dev|proc|sys)(/|$)`)
 
 // disksOf returns the disks whose paths may lead through a link of a container image.
-func (r *run) disksOf(rep *replica) map[string]instance.Disk {
-	all, devices := map[string]instance.Disk{}, rep.want.Spec.Devices
+func (c *creation) disksOf() map[string]instance.Disk {
+	all, devices := map[string]instance.Disk{}, c.rep.want.Spec.Devices
 	for name, device := range devices {
-		if at := device["path"]; r.image.IsOCI && device["type"] == "disk" && !outsideImage.MatchString(at) {
-			all[name] = instance.Disk{Path: path.Clean(at), Written: rep.next.App.WrittenPaths.OfDevice(devices, name)}
+		if at := device["path"]; c.image.IsOCI && device["type"] == "disk" && !outsideImage.MatchString(at) {
+			all[name] = instance.Disk{Path: path.Clean(at), Written: c.rep.next.App.WrittenPaths.OfDevice(devices, name)}
 		}
 	}
 	return all
 }
 
-func (r *run) pushFiles(ctx context.Context, rep *replica) error {
-	if r.image.IsOCI {
-		if err := r.instances.FollowLinks(ctx, rep.next.Name, r.disksOf(rep)); err != nil {
+func (c *creation) pushFiles(ctx context.Context) error {
+	rep := c.rep
+	if c.image.IsOCI {
+		if err := c.instances.FollowLinks(ctx, rep.next.Name, c.disksOf()); err != nil {
 			return fmt.Errorf("could not look for links at the paths of its mounts: %w", err)
 		}
 	}
-	for _, file := range rep.files {
-		if err := r.instances.PushFile(ctx, rep.next.Name, file); err != nil {
+	for _, file := range c.files {
+		if err := c.instances.PushFile(ctx, rep.next.Name, file); err != nil {
 			return fmt.Errorf("could not push %s: %w", file.Path, err)
 		}
 	}
@@ -202,63 +219,117 @@ func (r *run) pushFiles(ctx context.Context, rep *replica) error {
 	if binding == "" {
 		return nil
 	}
-	return r.engine.newUpstreams().Recheck(ctx, rep.next.Name, rep.upstreams, &traffic.Wanted{App: rep.next.App, Binding: binding})
+	return c.engine.newUpstreams().Recheck(ctx, rep.next.Name, c.upstreams, &traffic.Wanted{App: rep.next.App, Binding: binding})
 }
 
 // post returns the request that creates the new instance.
-func (r *run) post(rep *replica) incus.InstancesPost {
-	c := settings.Candidate{
-		Name: rep.next.Name, Identity: rep.identity(), Kind: r.kind, Want: rep.want, VM: r.want.App.VM, Old: rep.Current,
-		Image: r.image, Containers: r.containers, Boot: r.site.Boot, Volumes: rep.volumes.All(), Upstreams: rep.upstreams, Term: r.engine.termOf(r.appName),
-		Tags: map[string]string{app.KeyRun: r.id, app.KeyPending: r.group.rolloutID, app.KeyFound: rep.found.Name, app.KeyArguments: r.want.Arguments},
+func (c *creation) post() incus.InstancesPost {
+	rep := c.rep
+	candidate := settings.Candidate{
+		Name: rep.next.Name, Identity: rep.identity(), Kind: c.kind, Want: rep.want, VM: c.want.App.VM, Old: rep.Current,
+		Image: c.image, Containers: c.containers, Boot: c.site.Boot, Volumes: rep.volumes.All(), Upstreams: c.upstreams, Term: c.engine.termOf(c.appName),
+		Tags: map[string]string{app.KeyRun: c.id, app.KeyPending: c.group.rolloutID, app.KeyFound: rep.found.Name, app.KeyArguments: c.want.Arguments},
 	}
-	c.Tags[app.KeyPages] = rep.next.BaselinePages.Text()
-	c.Tags[listing.Key] = listing.WithClosed(r.want.Listing, r.want.ClosesRoutes)
-	c.Tags[app.KeyRestored] = r.returnsTo()
-	c.Tags[app.KeyRejected] = r.rejectedTag(rep)
-	c.Tags[app.KeyPendingReturn] = r.undoPoint
-	c.Tags[app.KeyAvoidedNodes] = r.avoidsTag(rep)
-	c.Tags[app.KeyRebuilds] = r.rebuildsTag(rep)
-	c.Tags[launcher.HoldKey] = r.holdTag(rep)
-	if rep.Current == nil && r.want.App.IsService() {
-		c.Tags[app.KeyFirstImage] = r.want.App.Image
+	candidate.Tags[app.KeyPages] = rep.next.BaselinePages.Text()
+	candidate.Tags[listing.Key] = listing.WithClosed(c.want.Listing, c.want.ClosesRoutes)
+	candidate.Tags[app.KeyRestored] = c.returnsTo()
+	candidate.Tags[app.KeyRejected] = rep.creation.rejectedTag()
+	candidate.Tags[app.KeyPendingReturn] = c.undoPoint
+	candidate.Tags[app.KeyAvoidedNodes] = rep.creation.avoidsTag()
+	candidate.Tags[app.KeyRebuilds] = rep.creation.rebuildsTag()
+	candidate.Tags[launcher.HoldKey] = holderOf(c.run).holdTag(rep)
+	if rep.Current == nil && c.want.App.IsService() {
+		candidate.Tags[app.KeyFirstImage] = c.want.App.Image
 	}
-	c.Placement = rep.spot
+	candidate.Placement = rep.spot
 	if rep.inheritsAddress() {
-		c.Placement.Address = netip.Addr{}
+		candidate.Placement.Address = netip.Addr{}
 	}
-	if r.want.Prior.New && rep == r.replicas[0] {
-		c.Tags[app.KeyCreating] = "true"
+	if c.want.Prior.New && rep == c.replicas[0] {
+		candidate.Tags[app.KeyCreating] = "true"
 	}
 	// After a reboot, the instance may start only if it has its data, and if no old one does. That begins with suspendOld or promote.
-	oldBoots := rep.todo.Has(plan.SuspendOld) || (rep.todo.Has(plan.StopOld) && !r.plan.StableNames)
-	c.NoBoot = oldBoots || rep.point.IsJoint
-	return c.Post()
+	oldBoots := rep.todo.Has(plan.SuspendOld) || (rep.todo.Has(plan.StopOld) && !c.plan.StableNames)
+	candidate.NoBoot = oldBoots || rep.point.IsJoint
+	return candidate.Post()
 }
 
-func (r *run) start(ctx context.Context, rep *replica) error {
+func (c *creation) start(ctx context.Context) error {
+	rep := c.rep
 	if rep.stage >= started {
 		return nil
 	}
 	if err := rep.volumes.WriteFiles(ctx, rep.want.Spec.AllFiles()); err != nil {
 		return err
 	}
-	if !r.plan.Joint && r.group.mayMixUserIDs() { // otherwise shareVolumes has done it
+	if !c.plan.Joint && c.group.mayMixUserIDs() { // otherwise shareVolumes has done it
 		if err := rep.volumes.ShareAcrossIDs(ctx); err != nil {
 			return err
 		}
 	}
-	if err := r.containers.NestDisks(ctx, r.instances, rep.next.Name, rep.want.Spec); err != nil {
+	if err := c.containers.NestDisks(ctx, c.instances, rep.next.Name, rep.want.Spec); err != nil {
 		return fmt.Errorf("could not prepare its mounts: %w", err)
 	}
-	if err := r.forwardPortsEarly(ctx, rep, rep.next.Name); err != nil {
+	if err := c.forwardPortsEarly(ctx, rep, rep.next.Name); err != nil {
 		return err
 	}
-	r.noteHandover(rep, rep.stopped)
-	err := retry.WhileBusy(ctx, r.Clock, rep.deadline, func() error { return r.instances.Start(ctx, rep.next.Name) })
+	c.noteHandover(rep, rep.stopped)
+	err := retry.WhileBusy(ctx, c.Clock, rep.deadline, func() error { return c.instances.Start(ctx, rep.next.Name) })
 	if err == nil {
 		rep.stage, rep.next.Started = started, true
 	}
 	rep.requested.start = ctx.Err() != nil || retry.Temporary(err)
 	return err
+}
+
+// stopNew stops the new instance, because only stopped instances can be renamed. The old instance still serves.
+func (c *creation) stopNew(ctx context.Context) error {
+	if c.rep.next.Name == c.rep.Instance {
+		return nil
+	}
+	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
+	defer stop()
+	return c.instances.Stop(ctx, c.rep.next.Name, c.want.App.VM)
+}
+
+// renameNew transfers the old instance's name and MAC addresses, and thus its IP addresses, to the new instance. Both must be stopped.
+func (c *creation) renameNew(ctx context.Context) error {
+	rep := c.rep
+	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout+c.instances.StopTimeout)
+	defer stop()
+	var addresses map[string]string
+	if rep.Steps.Has(plan.SuspendOld) {
+		addresses = inventory.HardwareAddresses(rep.Current.Config) // the original MAC addresses: suspendOld has replaced them on the old instance
+	}
+	if aside := app.WithGeneration(rep.Instance, rep.Current.Tags.Generation); rep.Current.Name != aside {
+		var err error
+		rep.Current, err = c.renamed(ctx, rep.Current, aside, nil)
+		if err != nil {
+			return err
+		}
+	}
+	if rep.next.Name == rep.Instance {
+		return nil
+	}
+	if rep.stage == started { // an earlier apply started it
+		if err := c.instances.Stop(ctx, rep.next.Name, c.want.App.VM); err != nil {
+			return err
+		}
+	}
+	var err error
+	if rep.next.Name, err = c.instances.Rename(ctx, rep.next.Name, rep.Instance, addresses); err != nil {
+		return err
+	}
+	rep.next.Reset()
+	rep.stage = created
+	if rep.inheritsAddress() {
+		if err := c.instances.SetAddress(ctx, rep.next.Name, rep.spot.Address, c.containers.StaticGateway()); err != nil {
+			return err
+		}
+	}
+	rep.deadline = c.Clock.Now().Add(c.want.Rollout.HealthyDeadline)
+	if !c.lacksFiles {
+		return nil
+	}
+	return c.pushFiles(ctx)
 }

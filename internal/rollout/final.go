@@ -39,7 +39,7 @@ func (g *group) keepFinal(ctx context.Context, failed *run, cause error) *Failur
 			if rep.isFinal && rep.stage < committed {
 				rep.todo = rep.todo.Without(plan.SwitchTraffic, plan.Settle)
 				point = rep.point
-				r.startIfExited(ctx, rep)
+				rep.promotion.startIfExited(ctx)
 			}
 		}
 	}
@@ -50,19 +50,6 @@ func (g *group) keepFinal(ctx context.Context, failed *run, cause error) *Failur
 	f.Advice += fmt.Sprintf(" Or undo your change and set restore_point = %q, to return to the previous version and its data. "+
 		"What was written since is then kept in another restore point.", point.Name)
 	return f
-}
-
-// startIfExited starts a final instance again, as Incus would have done if its restarts hadn't been off. A failure is only logged.
-func (r *run) startIfExited(ctx context.Context, rep *replica) {
-	if !rep.pausesRestarts || r.checker.StillRuns(ctx, &rep.next) == nil {
-		return
-	}
-	err := uninterrupted(ctx, func(ctx context.Context) error {
-		return errors.Join(r.resumeRestarts(ctx, rep), r.instances.Start(ctx, rep.next.Name))
-	})
-	if err != nil {
-		r.log(ctx, "could not start "+rep.next.Name+" again", map[string]any{"error": err.Error()})
-	}
 }
 
 // completeFinal ends a rollout whose App failed has a final replica, and returns its error.
@@ -81,7 +68,7 @@ func (d *driver) completeFinal(ctx context.Context, failed *run, cause error) er
 	hasOldReplicas := slices.ContainsFunc(failed.replicas, (*replica).unfinished)
 	err := uninterrupted(ctx, func(ctx context.Context) error {
 		for _, r := range d.group.runs {
-			if err := r.releaseAll(ctx); err != nil {
+			if err := holderOf(r).releaseAll(ctx); err != nil {
 				return err
 			}
 		}

@@ -41,7 +41,7 @@ func resizeAll(r *run, ctx context.Context) error {
 // forward runs the Forward steps of all replicas of the App: first the updates in place, then the additions and replacements. Afterwards it opens
 // the published ports and points the endpoint, the App's stable address, at a running instance.
 func (r *run) forward(ctx context.Context) error {
-	if err := r.readyCluster(ctx); err != nil {
+	if err := clusterOf(r).readyCluster(ctx); err != nil {
 		return err
 	}
 	for _, rep := range r.replicas {
@@ -57,7 +57,7 @@ func (r *run) forward(ctx context.Context) error {
 
 	replace := r.replaceIndependent
 	if r.plan.Order == plan.Members { // the App's cluster determines the order
-		replace = r.replaceMembers
+		replace = clusterOf(r).replaceMembers
 	}
 	if err := replace(ctx); err != nil {
 		return err
@@ -97,7 +97,7 @@ func (r *run) startStoppedOld(ctx context.Context) error {
 			continue
 		}
 
-		now, err := r.startCurrent(ctx, r.want.AppOf(rep.Replica.Key), rep)
+		now, err := starterOf(r).startCurrent(ctx, r.want.AppOf(rep.Replica.Key), rep)
 		if err != nil {
 			r.log(ctx, "could not start a stopped instance before its update; the update continues", map[string]any{"instance": rep.Current.Name, "error": err.Error()})
 			continue

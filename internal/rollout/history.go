@@ -128,24 +128,6 @@ func (e *Engine) RecordBuilds(ctx context.Context, w Workload, complete bool) er
 	return err
 }
 
-// rejectedTag returns the value of app.KeyRejected for a replica's new instance: the digest of the build that the user has left by going back to a
-// restore point, or "" if there is none. follow_tag doesn't update to that build again. Terraform's state records the digest too, but the tag lets the provider
-// recover it after an import or a restore.
-func (r *run) rejectedTag(rep *replica) string {
-	last := r.want.LastRan[rep.Replica.Key] // the build that last ran on the replica's data
-	if old := rep.Current; old != nil {
-		last = plan.BuildOf(old, "") // the image's name is not needed here
-	}
-
-	switch {
-	case last.Is(r.image.Fingerprint, r.image.Digest):
-		return last.RejectedDigest // the build stays the same, so an earlier rejection still applies
-	case r.returnsTo() != "" && r.want.FollowTag: // otherwise follow_tag could return to the build that the user is leaving
-		return last.Digest
-	}
-	return ""
-}
-
 // nextHistory returns before updated with the current builds and folders, and increments its serial number if anything has changed. If complete is
 // true, services that don't run now are marked as removed.
 func (w Workload) nextHistory(before plan.History, complete bool) plan.History {

@@ -25,6 +25,11 @@ import (
 //
 // A new instance is created with the tag. A "kept" instance, which the update doesn't replace, gets the tag before the restore point is taken.
 
+// holder holds back the clients of an App, and lets them in.
+type holder struct{ *run }
+
+func holderOf(r *run) holder { return holder{r} }
+
 const (
 	holdTimeout  = 20 * time.Second // how long a running instance may take to confirm its hold
 	holdInterval = 50 * time.Millisecond
@@ -44,46 +49,46 @@ func (r *run) restoresData(rep *replica) bool {
 }
 
 // canHold reports whether the instance that a replica has after the update can obey launcher.HoldKey.
-func (r *run) canHold(rep *replica) bool {
+func (h holder) canHold(rep *replica) bool {
 	hasWatcher := rep.Current != nil && rep.Current.Watched
 	if rep.Creates() {
-		hasWatcher = r.containers.HasWatcher(rep.want.Spec)
+		hasWatcher = h.containers.HasWatcher(rep.want.Spec)
 	}
-	return hasWatcher && container.AllowsHold(r.site, rep.want.Spec)
+	return hasWatcher && container.AllowsHold(h.site, rep.want.Spec)
 }
 
 // holdFactsOf collects what decideHold needs to know about a replica.
-func (r *run) holdFactsOf(rep *replica) holdFacts {
-	isChanged := r.plan.Has(plan.Create, plan.Replace)
+func (h holder) holdFactsOf(rep *replica) holdFacts {
+	isChanged := h.plan.Has(plan.Create, plan.Replace)
 	hasPage := slices.ContainsFunc(rep.next.BaselinePages, page.Page.IsAvailable)
 	return holdFacts{
-		RestoresData: r.restoresData(rep), IsEarly: r.want.LetsClientsInEarly(), StaysOpen: r.staysOpen,
-		MayBeTunnel: r.want.Role == plan.Tunnel || (r.want.Role == plan.Unreached && !isChanged && !hasPage),
-		HasVolumes:  len(r.want.App.Volumes) > 0, HasPorts: len(r.want.App.Ports) > 0 && r.want.App.IsService(),
+		RestoresData: h.restoresData(rep), IsEarly: h.want.LetsClientsInEarly(), StaysOpen: h.staysOpen,
+		MayBeTunnel: h.want.Role == plan.Tunnel || (h.want.Role == plan.Unreached && !isChanged && !hasPage),
+		HasVolumes:  len(h.want.App.Volumes) > 0, HasPorts: len(h.want.App.Ports) > 0 && h.want.App.IsService(),
 	}
 }
 
 // holdOf returns the hold of the instance that a replica has after the update, without its Admits.
-func (r *run) holdOf(rep *replica) launcher.Hold {
-	takesPart := rep.Creates() || (r.isInJointRollout() && rep.Current != nil && rep.Action != plan.Remove && rep.Action != plan.Skip && !r.want.Stopped)
-	usesOtherNamespace := r.want.App.Container.Options.Network.JoinedInstance != "" // the filter of that namespace covers the instance
-	if !takesPart || usesOtherNamespace || !r.canHold(rep) || (!r.isInJointRollout() && !r.restoresData(rep)) {
+func (h holder) holdOf(rep *replica) launcher.Hold {
+	takesPart := rep.Creates() || (h.isInJointRollout() && rep.Current != nil && rep.Action != plan.Remove && rep.Action != plan.Skip && !h.want.Stopped)
+	usesOtherNamespace := h.want.App.Container.Options.Network.JoinedInstance != "" // the filter of that namespace covers the instance
+	if !takesPart || usesOtherNamespace || !h.canHold(rep) || (!h.isInJointRollout() && !h.restoresData(rep)) {
 		return launcher.Hold{}
 	}
 
-	hold := decideHold(r.holdFactsOf(rep))
-	hold.IsInsider = hold.IsInsider && slices.ContainsFunc(r.group.runs, func(other *run) bool { return !other.want.LetsClientsInEarly() })
-	hold.AdmitsEarly = hold.Blocks && slices.ContainsFunc(r.group.runs, func(other *run) bool { return other.want.LetsClientsInEarly() })
-	hold.Wait = r.want.Rollout.ClientWait
+	hold := decideHold(h.holdFactsOf(rep))
+	hold.IsInsider = hold.IsInsider && slices.ContainsFunc(h.group.runs, func(other *run) bool { return !other.want.LetsClientsInEarly() })
+	hold.AdmitsEarly = hold.Blocks && slices.ContainsFunc(h.group.runs, func(other *run) bool { return other.want.LetsClientsInEarly() })
+	hold.Wait = h.want.Rollout.ClientWait
 	return hold
 }
 
 // holdTag returns the value of launcher.HoldKey for a replica, and records that the replica has to be released.
-func (r *run) holdTag(rep *replica) string {
-	hold := r.holdOf(rep)
+func (h holder) holdTag(rep *replica) string {
+	hold := h.holdOf(rep)
 	if hold.Blocks {
-		hold.Admits = r.admittedSenders(rep)
-		hold.AnswersProxies = slices.ContainsFunc(r.seen.Project.Instances, runsCaddy)
+		hold.Admits = h.admittedSenders(rep)
+		hold.AnswersProxies = slices.ContainsFunc(h.seen.Project.Instances, runsCaddy)
 	}
 	rep.isHeld = hold.Text() != ""
 	return hold.Text()
@@ -95,17 +100,17 @@ func runsCaddy(raw incus.Instance) bool {
 }
 
 // admittedSenders returns the senders that have to reach a replica although they are no insiders.
-func (r *run) admittedSenders(rep *replica) (all []netip.Prefix) {
-	if !r.restoresData(rep) { // only the published ports wait for the health gate, so that their clients see no errors
-		own, _ := netip.ParsePrefix(r.site.NetworkDetails.Config["ipv4.address"])
+func (h holder) admittedSenders(rep *replica) (all []netip.Prefix) {
+	if !h.restoresData(rep) { // only the published ports wait for the health gate, so that their clients see no errors
+		own, _ := netip.ParsePrefix(h.site.NetworkDetails.Config["ipv4.address"])
 		return slices.DeleteFunc([]netip.Prefix{app.BridgeRange, own.Masked()}, func(p netip.Prefix) bool { return !p.IsValid() })
 	}
 
-	for _, other := range r.group.runs {
+	for _, other := range h.group.runs {
 		for _, peer := range other.replicas {
 			// If the replicas of an App are replaced one by one, the others keep serving, and may form a cluster with the new instance.
-			isSibling := !r.isInJointRollout() && peer != rep
-			if address := other.addressOf(peer); address.Is4() && (isSibling || (!other.canHold(peer) && !other.holdFactsOf(peer).isOutsider())) {
+			isSibling := !h.isInJointRollout() && peer != rep
+			if address := holderOf(other).addressOf(peer); address.Is4() && (isSibling || (!holderOf(other).canHold(peer) && !holderOf(other).holdFactsOf(peer).isOutsider())) {
 				all = append(all, netip.PrefixFrom(address, address.BitLen()))
 			}
 		}
@@ -114,22 +119,22 @@ func (r *run) admittedSenders(rep *replica) (all []netip.Prefix) {
 }
 
 // addressOf returns the address that a replica has after the update, or the zero value if it isn't known.
-func (r *run) addressOf(rep *replica) netip.Addr {
+func (h holder) addressOf(rep *replica) netip.Addr {
 	var leased netip.Addr
 	if i := cmp.Or(rep.next.Seen, rep.Current); i != nil {
 		leased, _ = netip.ParseAddr(i.IPv4)
 	}
-	return cmp.Or(rep.spot.Address, inventory.FixedAddress(r.want.App.Devices), leased)
+	return cmp.Or(rep.spot.Address, inventory.FixedAddress(h.want.App.Devices), leased)
 }
 
 // blocksNeighbours reports whether the App holds back more than the clients of its published ports.
-func (r *run) blocksNeighbours() bool {
-	return slices.ContainsFunc(r.replicas, func(rep *replica) bool { return r.restoresData(rep) && r.holdOf(rep).Blocks })
+func (h holder) blocksNeighbours() bool {
+	return slices.ContainsFunc(h.replicas, func(rep *replica) bool { return h.restoresData(rep) && h.holdOf(rep).Blocks })
 }
 
 // isHeldOut reports whether a replica's kept instance can't reach the other instances until clients are let in. Its checks have to wait until then.
-func (r *run) isHeldOut(rep *replica) bool {
-	return !rep.Creates() && r.holdFactsOf(rep).isOutsider() && slices.ContainsFunc(r.group.runs, (*run).blocksNeighbours)
+func (h holder) isHeldOut(rep *replica) bool {
+	return !rep.Creates() && h.holdFactsOf(rep).isOutsider() && slices.ContainsFunc(h.group.runs, func(other *run) bool { return holderOf(other).blocksNeighbours() })
 }
 
 // stopOutdated makes an App stop for the update if it should keep running, but can't hold back its clients while it does.
@@ -138,60 +143,60 @@ func stopOutdated(r *run, _ context.Context) error {
 		if rep.Creates() || rep.Current == nil || !r.keepsRunning || r.staysOpen {
 			continue
 		}
-		needsNewLauncher := r.holdOf(rep).Text() != "" && container.HasOutdatedLauncher(rep.Current.Config)
-		hasOpenConnections := !r.canHold(rep) && len(r.want.App.Ports) > 0 && r.want.ProtectsWrites()
+		needsNewLauncher := holderOf(r).holdOf(rep).Text() != "" && container.HasOutdatedLauncher(rep.Current.Config)
+		hasOpenConnections := !holderOf(r).canHold(rep) && len(r.want.App.Ports) > 0 && r.want.ProtectsWrites()
 		r.keepsRunning = !needsNewLauncher && !hasOpenConnections
 	}
 	return nil
 }
 
 // holdKept makes the App's kept instances hold back their clients. It returns when that is in effect.
-func (r *run) holdKept(ctx context.Context) error {
-	for _, rep := range r.replicas {
-		if rep.Creates() || r.holdTag(rep) == "" {
+func (h holder) holdKept(ctx context.Context) error {
+	for _, rep := range h.replicas {
+		if rep.Creates() || h.holdTag(rep) == "" {
 			continue
 		}
-		if err := retry.WhileTemporary(ctx, r.Clock, func() error { return r.hold(ctx, rep.Current, r.holdTag(rep)) }); err != nil {
+		if err := retry.WhileTemporary(ctx, h.Clock, func() error { return h.hold(ctx, rep.Current, h.holdTag(rep)) }); err != nil {
 			return failedTo("hold back the clients of "+rep.Current.Name, err)
 		}
 	}
 	return nil
 }
 
-func (r *run) hold(ctx context.Context, i *inventory.Instance, tag string) error {
+func (h holder) hold(ctx context.Context, i *inventory.Instance, tag string) error {
 	config := map[string]string{}
 	if container.HasOutdatedLauncher(i.Config) { // stopOutdated has made sure that the instance is stopped
-		raw, _, err := r.Incus.GetInstance(ctx, i.Name)
+		raw, _, err := h.Incus.GetInstance(ctx, i.Name)
 		if err != nil {
 			return err
 		}
 		program, settings := container.CurrentLauncher(raw)
-		if err := r.instances.PushFile(ctx, i.Name, program); err != nil {
+		if err := h.instances.PushFile(ctx, i.Name, program); err != nil {
 			return fmt.Errorf("could not update its launcher: %w", err)
 		}
 		config = settings
 	}
 	config[launcher.HoldKey] = tag
-	if err := r.instances.Tag(ctx, i.Name, i.Description, config); err != nil || !i.Running() {
+	if err := h.instances.Tag(ctx, i.Name, i.Description, config); err != nil || !i.Running() {
 		return err
 	}
 
-	for end := r.Clock.Now().Add(holdTimeout); ; {
-		inEffect, _, err := r.instances.ReadFile(ctx, i.Name, launcher.HoldFile)
+	for end := h.Clock.Now().Add(holdTimeout); ; {
+		inEffect, _, err := h.instances.ReadFile(ctx, i.Name, launcher.HoldFile)
 		if err != nil || inEffect == tag {
 			return err
 		}
-		if r.Clock.Now().After(end) {
+		if h.Clock.Now().After(end) {
 			return errors.New("its launcher doesn't respond. Restart the instance, and apply again")
 		}
-		if err := r.Clock.Sleep(ctx, holdInterval); err != nil {
+		if err := h.Clock.Sleep(ctx, holdInterval); err != nil {
 			return retry.ExplainCancel(err)
 		}
 	}
 }
 
 // release lets the clients of a replica in.
-func (r *run) release(ctx context.Context, rep *replica) error {
+func (h holder) release(ctx context.Context, rep *replica) error {
 	if !rep.isHeld {
 		return nil
 	}
@@ -200,24 +205,24 @@ func (r *run) release(ctx context.Context, rep *replica) error {
 	if !rep.Creates() && rep.next.Seen == nil { // no step has changed the kept instance
 		name, description = rep.Current.Name, rep.Current.Description
 	}
-	if err := r.removeHold(ctx, name, description); err != nil {
+	if err := h.removeHold(ctx, name, description); err != nil {
 		return err
 	}
 	rep.isHeld = false
 	return nil
 }
 
-func (r *run) removeHold(ctx context.Context, instance, description string) error {
-	_, err := retry.Gone(retry.WhileTemporary(ctx, r.Clock, func() error {
-		return r.instances.Tag(ctx, instance, description, map[string]string{launcher.HoldKey: "", app.KeyRestarting: ""})
+func (h holder) removeHold(ctx context.Context, instance, description string) error {
+	_, err := retry.Gone(retry.WhileTemporary(ctx, h.Clock, func() error {
+		return h.instances.Tag(ctx, instance, description, map[string]string{launcher.HoldKey: "", app.KeyRestarting: ""})
 	}))
 	return failedTo("let the clients of "+instance+" in", err)
 }
 
-func (r *run) releaseAll(ctx context.Context) error {
+func (h holder) releaseAll(ctx context.Context) error {
 	var errs []error
-	for _, rep := range r.replicas {
-		errs = append(errs, r.release(ctx, rep))
+	for _, rep := range h.replicas {
+		errs = append(errs, h.release(ctx, rep))
 	}
 	return errors.Join(errs...)
 }
@@ -228,7 +233,7 @@ func releaseKept(b *rollback, ctx context.Context) error {
 		if rep.Creates() {
 			continue
 		}
-		if err := b.release(ctx, rep); err != nil {
+		if err := holderOf(b.run).release(ctx, rep); err != nil {
 			b.left = append(b.left, fmt.Sprintf("Could not %s.", err))
 		}
 	}
@@ -243,7 +248,7 @@ func releaseLeftovers(r *run, ctx context.Context) error {
 		if i == nil || i.Unreachable() || !i.MayLackClients() {
 			continue
 		}
-		if err := r.removeHold(ctx, i.Name, i.Description); err != nil {
+		if err := holderOf(r).removeHold(ctx, i.Name, i.Description); err != nil {
 			return r.partwayFailure("let the clients of "+i.Name+" in", i.Name, r.asFailure(err).Cause)
 		}
 	}

@@ -12,24 +12,24 @@ import (
 )
 
 // unheldClientProblems refuses an update whose rollback could remove the writes of clients that can't be held back.
-func (r *run) unheldClientProblems() []inventory.Problem {
-	old := r.seen.First()
-	restoresOwnData := r.plan.Strategy == plan.Recreate && r.plan.Has(plan.Replace) && len(r.want.App.Volumes) > 0 && !r.want.App.IsService()
-	isAtRisk := restoresOwnData || (r.want.Stack == plan.StackRecreate && !r.staysOpen && !r.want.Stopped)
-	if old == nil || !isAtRisk || !r.want.ProtectsWrites() || r.plan.RestorePoint != "" {
+func (f forecast) unheldClientProblems() []inventory.Problem {
+	old := f.seen.First()
+	restoresOwnData := f.plan.Strategy == plan.Recreate && f.plan.Has(plan.Replace) && len(f.want.App.Volumes) > 0 && !f.want.App.IsService()
+	isAtRisk := restoresOwnData || (f.want.Stack == plan.StackRecreate && !f.staysOpen && !f.want.Stopped)
+	if old == nil || !isAtRisk || !f.want.ProtectsWrites() || f.plan.RestorePoint != "" {
 		return nil
 	}
 
-	clients, why := r.want.Neighbours.InNamespace, "it shares the network of the service"
-	if reason := r.whyCannotHold(old); reason != "" {
-		clients, why = slices.Concat(clients, r.directClients(old)), reason
+	clients, why := f.want.Neighbours.InNamespace, "it shares the network of the service"
+	if reason := f.whyCannotHold(old); reason != "" {
+		clients, why = slices.Concat(clients, f.directClients(old)), reason
 	}
 	if len(clients) == 0 {
 		return nil
 	}
 
 	setting := "rollout = { early_clients = true }"
-	if service := r.want.App.Config[app.KeyService]; service != "" {
+	if service := f.want.App.Config[app.KeyService]; service != "" {
 		setting = fmt.Sprintf("overrides = { %q = { early_clients = true } }", service)
 	}
 	return []inventory.Problem{inventory.Refusal("%s could write to the new version before it has passed its health gate, and a rollback would "+
@@ -38,38 +38,38 @@ func (r *run) unheldClientProblems() []inventory.Problem {
 }
 
 // whyCannotHold predicts canHold before the image is known. It returns the reason why the App's instances can't hold back their clients, or "".
-func (r *run) whyCannotHold(old *inventory.Instance) string {
+func (f forecast) whyCannotHold(old *inventory.Instance) string {
 	switch {
 	case !old.IsContainerImage():
 		return old.Name + " doesn't run a container image"
-	case !container.AllowsLowLevel(r.site):
+	case !container.AllowsLowLevel(f.site):
 		return "its project forbids low-level options"
-	case !container.AllowsHold(r.site, r.plan.Rendered[old.Tags.Replica].Spec):
+	case !container.AllowsHold(f.site, f.plan.Rendered[old.Tags.Replica].Spec):
 		return "security.guestapi is off, or raw.lxc sets the command"
-	case !old.Watched && !r.plan.Has(plan.Replace):
+	case !old.Watched && !f.plan.Has(plan.Replace):
 		return old.Name + " is from an early release of the provider. Any new variable replaces it"
 	}
 	return ""
 }
 
 // directClients describes the known clients that reach an instance without a published port.
-func (r *run) directClients(old *inventory.Instance) []string {
-	clients := slices.Concat(r.want.Neighbours.Clients, r.want.Neighbours.Tunnels)
-	if _, hasFixedAddress := app.WithoutAddresses(r.want.App.Devices); hasFixedAddress && !r.want.App.IsService() {
+func (f forecast) directClients(old *inventory.Instance) []string {
+	clients := slices.Concat(f.want.Neighbours.Clients, f.want.Neighbours.Tunnels)
+	if _, hasFixedAddress := app.WithoutAddresses(f.want.App.Devices); hasFixedAddress && !f.want.App.IsService() {
 		clients = append(clients, "clients at the fixed address of "+old.Name)
-	} else if r.isOnLocalNetwork() {
+	} else if f.isOnLocalNetwork() {
 		clients = append(clients, "clients on the network of "+old.Name)
 	}
-	if r.want.Endpoint != nil {
+	if f.want.Endpoint != nil {
 		clients = append(clients, "clients of the endpoint")
 	}
 
-	for _, raw := range r.seen.Project.Instances {
+	for _, raw := range f.seen.Project.Instances {
 		name := raw.Config[app.KeyApp]
-		kind, err := r.engine.Types.Get(raw.Config[app.KeyType])
+		kind, err := f.engine.Types.Get(raw.Config[app.KeyType])
 		isToldToStayAway := err == nil && kind.Type().TracksReplicas() // a proxy gets only the addresses of promoted instances
-		isUser := slices.Contains(slices.Collect(maps.Values(app.Uses(raw.Config))), r.appName)
-		if isUser && !isToldToStayAway && !r.group.hasApp(name) && app.StackOf(raw.Config) == "" {
+		isUser := slices.Contains(slices.Collect(maps.Values(app.Uses(raw.Config))), f.appName)
+		if isUser && !isToldToStayAway && !f.group.hasApp(name) && app.StackOf(raw.Config) == "" {
 			clients = append(clients, fmt.Sprintf("App %q", name))
 		}
 	}
@@ -77,16 +77,16 @@ func (r *run) directClients(old *inventory.Instance) []string {
 }
 
 // isOnLocalNetwork reports whether other machines reach the App's instances directly, because they aren't behind a network of Incus.
-func (r *run) isOnLocalNetwork() bool {
-	devices := slices.Collect(maps.Values(r.want.App.Devices))
-	for _, profile := range r.site.Profiles {
-		if r.want.App.Network == "" {
+func (f forecast) isOnLocalNetwork() bool {
+	devices := slices.Collect(maps.Values(f.want.App.Devices))
+	for _, profile := range f.site.Profiles {
+		if f.want.App.Network == "" {
 			devices = slices.AppendSeq(devices, maps.Values(profile.Devices))
 		}
 	}
 	if slices.ContainsFunc(devices, func(d map[string]string) bool { return d["type"] == "nic" && d["parent"] != "" }) {
 		return true
 	}
-	details := r.site.NetworkDetails
+	details := f.site.NetworkDetails
 	return details != nil && (!details.Managed || slices.Contains([]string{"macvlan", "physical", "sriov"}, details.Type))
 }

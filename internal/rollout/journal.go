@@ -144,7 +144,7 @@ func (e *Engine) startActiveInstances(ctx context.Context, wants []plan.Request)
 	}
 
 	serve := func(r *run, ctx context.Context) error {
-		if err := r.resumeStopped(ctx, func(rep *replica) bool { return rep.Action == plan.Start && !rep.Current.Running() }); err != nil {
+		if err := starterOf(r).resumeStopped(ctx, func(rep *replica) bool { return rep.Action == plan.Start && !rep.Current.Running() }); err != nil {
 			return err
 		}
 		r.router.Announce(ctx) // send the addresses to dependent Apps

@@ -2,17 +2,12 @@ package rollout
 
 import (
 	"context"
-	"maps"
-	"slices"
-	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/redundancy"
 )
 
@@ -20,84 +15,6 @@ import (
 // instances. This file computes those tags during a rollout, and turns the package's findings into warnings for a plan.
 //
 // In this file, "cluster" means an App whose replicas work together, such as PostgreSQL or etcd. Only fleet.Cluster means a cluster of Incus nodes.
-
-// layoutTag returns the value of app.KeyLayout, which lists the replicas that the App should have after this rollout. It is empty for an App that
-// has never had several replicas. It is also empty for a Compose service, because its stack replaces the replicas of an offline node.
-func (r *run) layoutTag() string {
-	before := r.seen.Layout() // its Revision is 0 if no layout is stored
-	if r.want.App.IsService() || (before.Revision == 0 && len(r.want.ReplicaList()) < 2) {
-		return ""
-	}
-
-	layout := app.Layout{Revision: before.Revision, Group: r.want.Group, Pinned: r.want.Replicas.PerNode || r.want.Node != ""}
-	layout.IsCluster = r.plan.Class.Peers() // the replicas replicate data among themselves
-	for _, replica := range r.want.ReplicaList() {
-		layout.Replicas = append(layout.Replicas, replica.Key)
-	}
-	for _, t := range r.plan.Tasks {
-		if t.Outdated { // the replica misses this update, because its node is offline
-			layout.Outdated = append(layout.Outdated, t.Replica.Key)
-		}
-	}
-
-	// An instance on an offline node keeps its old tag, so readers trust the layout with the highest revision.
-	if before.Revision == 0 || layout.Text() != before.Text() {
-		layout.Revision++
-	}
-	return layout.Text()
-}
-
-// checkTag returns the value of app.KeyCheck, which describes an instance's health check so that it can be run from outside. config is the
-// instance's configuration. The value is empty for:
-//   - the provider's own helper instances: agents, and the links that connect nodes to a network;
-//   - an instance that checks itself;
-//   - a cluster, which is inspected as a whole;
-//   - a Compose service, whose check may contain a secret.
-func (r *run) checkTag(ctx context.Context, rep *replica, config map[string]string) string {
-	isHelper := app.IsAgent(config) || config[app.KeyLinkOf] != ""
-	checksItself := instance.IsWatched(config)
-	isCluster := r.plan.Class.AllowsRolling() // the classes of Peers, and also app.ScaleOut
-	if isHelper || checksItself || isCluster || r.want.App.IsService() {
-		return ""
-	}
-	w := health.WatchOf(ctx, r.kind, rep.next.App, config, r.want.Watch.Timing, r.want.Health.Timeout)
-	return redundancy.Check{Probes: w.Probes, Timeout: w.Timeout, StartPeriod: w.StartPeriod}.Text()
-}
-
-// monitoringTags returns the tags that describe how a replica's instance is checked between applies. An empty value means that the tag is absent.
-// watch is the health check that the instance runs by itself.
-func (r *run) monitoringTags(ctx context.Context, rep *replica, config map[string]string, watch launcher.Watch) map[string]string {
-	return map[string]string{launcher.WatchKey: watch.Text(), app.KeyCheck: r.checkTag(ctx, rep, config), app.KeyLayout: r.layoutTag()}
-}
-
-// avoidsTag returns the value of app.KeyAvoidedNodes for a replica's new instance. The tag explains why replicas may share a node: it lists the drained
-// nodes, and includes app.AnyNode if the instance shares its node only because no better node was available.
-func (r *run) avoidsTag(rep *replica) string {
-	if r.site.Mode != fleet.Cluster {
-		return ""
-	}
-
-	replicasPerNode := map[string]int{}
-	for _, node := range r.site.AllowedNodes(r.want.Group) {
-		if node.Online() && !slices.Contains(r.want.Drained, node.Name) {
-			replicasPerNode[node.Name] = 0
-		}
-	}
-	for _, other := range r.replicas {
-		if other.Action != plan.Remove && other.Action != plan.Skip {
-			replicasPerNode[other.node]++
-		}
-	}
-
-	avoids := slices.Clone(r.want.Drained)
-	// A move helps only if another node has at least two replicas fewer.
-	hasNoBetterNode := replicasPerNode[rep.node] <= slices.Min(slices.Collect(maps.Values(replicasPerNode)))+1
-	isPinned := rep.Replica.Node != ""
-	if replicasPerNode[rep.node] > 1 && hasNoBetterNode && !isPinned {
-		avoids = append(avoids, app.AnyNode)
-	}
-	return strings.Join(avoids, ",")
-}
 
 // Redundancy returns the checker that the plan and `homelabops status` use.
 func (e *Engine) Redundancy() redundancy.Checker {
@@ -126,4 +43,53 @@ func (e *Engine) MarkFaults(ctx context.Context, seen inventory.App) (warnings a
 		}
 	}
 	return append(warnings, found.Warnings...)
+}
+
+// layoutTag returns the value of app.KeyLayout, which lists the replicas that the App should have after this rollout. It is empty for an App that
+// has never had several replicas. It is also empty for a Compose service, because its stack replaces the replicas of an offline node.
+func (m monitoring) layoutTag() string {
+	before := m.seen.Layout() // its Revision is 0 if no layout is stored
+	if m.want.App.IsService() || (before.Revision == 0 && len(m.want.ReplicaList()) < 2) {
+		return ""
+	}
+
+	layout := app.Layout{Revision: before.Revision, Group: m.want.Group, Pinned: m.want.Replicas.PerNode || m.want.Node != ""}
+	layout.IsCluster = m.plan.Class.Peers() // the replicas replicate data among themselves
+	for _, replica := range m.want.ReplicaList() {
+		layout.Replicas = append(layout.Replicas, replica.Key)
+	}
+	for _, t := range m.plan.Tasks {
+		if t.Outdated { // the replica misses this update, because its node is offline
+			layout.Outdated = append(layout.Outdated, t.Replica.Key)
+		}
+	}
+
+	// An instance on an offline node keeps its old tag, so readers trust the layout with the highest revision.
+	if before.Revision == 0 || layout.Text() != before.Text() {
+		layout.Revision++
+	}
+	return layout.Text()
+}
+
+// checkTag returns the value of app.KeyCheck, which describes an instance's health check so that it can be run from outside. config is the
+// instance's configuration. The value is empty for:
+//   - the provider's own helper instances: agents, and the links that connect nodes to a network;
+//   - an instance that checks itself;
+//   - a cluster, which is inspected as a whole;
+//   - a Compose service, whose check may contain a secret.
+func (m monitoring) checkTag(ctx context.Context, key string, config map[string]string) string {
+	isHelper := app.IsAgent(config) || config[app.KeyLinkOf] != ""
+	checksItself := instance.IsWatched(config)
+	isCluster := m.plan.Class.AllowsRolling() // the classes of Peers, and also app.ScaleOut
+	if isHelper || checksItself || isCluster || m.want.App.IsService() {
+		return ""
+	}
+	w := health.WatchOf(ctx, m.kind, m.want.AppOf(key), config, m.want.Watch.Timing, m.want.Health.Timeout)
+	return redundancy.Check{Probes: w.Probes, Timeout: w.Timeout, StartPeriod: w.StartPeriod}.Text()
+}
+
+// tags returns the tags that describe how a replica's instance is checked between applies. An empty value means that the tag is absent.
+// watch is the health check that the instance runs by itself.
+func (m monitoring) tags(ctx context.Context, key string, config map[string]string, watch launcher.Watch) map[string]string {
+	return map[string]string{launcher.WatchKey: watch.Text(), app.KeyCheck: m.checkTag(ctx, key, config), app.KeyLayout: m.layoutTag()}
 }

@@ -21,7 +21,7 @@ func undoLeftovers(g *group, ctx context.Context) error {
 		r.findLeftovers()
 	}
 	resume := func(r *run, ctx context.Context) error {
-		err := r.resumeStopped(ctx, func(rep *replica) bool {
+		err := starterOf(r).resumeStopped(ctx, func(rep *replica) bool {
 			return needed[r] && len(r.leftovers) == 0 && !rep.Current.Running() && (rep.Action == plan.Start || rep.Action == plan.Replace)
 		})
 		if err != nil {

@@ -23,6 +23,11 @@ import (
 // Of a replica, rep.Current is the instance from before the update, and rep.Candidate a new instance that an interrupted apply has left. Either may
 // be nil. The action plan.Skip means that the replica's node is offline.
 
+// lister writes the listing of an App's instances.
+type lister struct{ *run }
+
+func listerOf(r *run) lister { return lister{r} }
+
 const (
 	// closeRoutesTimeout is how long to wait for the agents to confirm closed routes. It leaves time for the same apply to replace an agent.
 	closeRoutesTimeout = 2 * time.Minute
@@ -44,7 +49,7 @@ func closeRoutes(g *group, ctx context.Context) error {
 				continue
 			}
 			closed = append(closed, r.appName+"/"+rep.Replica.Key)
-			if err := errors.Join(r.setClosed(ctx, rep.Current, true), r.setClosed(ctx, rep.Candidate, true)); err != nil {
+			if err := errors.Join(listerOf(r).setClosed(ctx, rep.Current, true), listerOf(r).setClosed(ctx, rep.Candidate, true)); err != nil {
 				return failedTo("close the routes of "+r.appName, err)
 			}
 		}
@@ -65,16 +70,16 @@ func closeRoutes(g *group, ctx context.Context) error {
 }
 
 // setClosed sets or clears the closed flag in an instance's listing. It does nothing if i is nil.
-func (r *run) setClosed(ctx context.Context, i *inventory.Instance, closed bool) error {
+func (l lister) setClosed(ctx context.Context, i *inventory.Instance, closed bool) error {
 	if i == nil {
 		return nil
 	}
-	return r.writeListing(ctx, i.Name, i.Description, listing.WithClosed(i.Config[listing.Key], closed))
+	return l.writeListing(ctx, i.Name, i.Description, listing.WithClosed(i.Config[listing.Key], closed))
 }
 
-func (r *run) writeListing(ctx context.Context, name, description, text string) error {
-	return retry.WhileTemporary(ctx, r.Clock, func() error {
-		return r.instances.Tag(ctx, name, description, map[string]string{listing.Key: text})
+func (l lister) writeListing(ctx context.Context, name, description, text string) error {
+	return retry.WhileTemporary(ctx, l.Clock, func() error {
+		return l.instances.Tag(ctx, name, description, map[string]string{listing.Key: text})
 	})
 }
 
@@ -114,7 +119,7 @@ func reopenRoutes(ctx context.Context, all []*rollback) {
 		isOpen := !isIncomplete
 		for _, rep := range b.replicas {
 			if isOpen && rep.Action != plan.Skip {
-				isOpen = b.setClosed(ctx, rep.Current, false) == nil
+				isOpen = listerOf(b.run).setClosed(ctx, rep.Current, false) == nil
 			}
 		}
 		if !isOpen {
@@ -126,21 +131,21 @@ func reopenRoutes(ctx context.Context, all []*rollback) {
 
 // commitListing writes the new listing to the App's instances, which also reopens closed routes. Before the first route reopens, all Apps of the
 // group get their new labels with their routes still closed, so that a proxy never sees reopened routes beside the old labels of another App.
-func (r *run) commitListing(ctx context.Context) error {
-	if g := r.group; r.want.ClosesRoutes && !g.hasNewLabels {
+func (l lister) commitListing(ctx context.Context) error {
+	if g := l.group; l.want.ClosesRoutes && !g.hasNewLabels {
 		for _, other := range g.runs {
-			if err := other.storeListing(ctx, listing.WithClosed(other.want.Listing, other.want.ClosesRoutes)); err != nil {
+			if err := listerOf(other).storeListing(ctx, listing.WithClosed(other.want.Listing, other.want.ClosesRoutes)); err != nil {
 				return err
 			}
 		}
 		g.hasNewLabels = true
 	}
-	return r.storeListing(ctx, r.want.Listing)
+	return l.storeListing(ctx, l.want.Listing)
 }
 
 // storeListing writes text as the listing of each instance that remains after the rollout. It does nothing if text is empty.
-func (r *run) storeListing(ctx context.Context, text string) error {
-	for _, rep := range r.replicas {
+func (l lister) storeListing(ctx context.Context, text string) error {
+	for _, rep := range l.replicas {
 		i := rep.Current
 		if rep.Creates() {
 			i = rep.next.Seen // the new instance
@@ -149,11 +154,11 @@ func (r *run) storeListing(ctx context.Context, text string) error {
 			continue
 		}
 		// Skip the write if the instance already has this listing. That is unknown if the routes were closed, because i.Config was read before that.
-		if !r.want.ClosesRoutes && i.Config[listing.Key] == text {
+		if !l.want.ClosesRoutes && i.Config[listing.Key] == text {
 			continue
 		}
 
-		if err := r.writeListing(ctx, rep.Instance, rep.want.Spec.InPlace.Description, text); err != nil {
+		if err := l.writeListing(ctx, rep.Instance, rep.want.Spec.InPlace.Description, text); err != nil {
 			return err
 		}
 	}

@@ -19,7 +19,7 @@ func (e *Engine) observe(ctx context.Context, wants []plan.Request, results []Re
 			return &group{}, err
 		}
 		g.add(r)
-		if err := r.preflight(ctx); err != nil {
+		if err := forecastOf(r).preflight(ctx); err != nil {
 			return &group{}, err
 		}
 	}

@@ -4,14 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
-	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/verdict"
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
@@ -23,40 +19,13 @@ import (
 // Of a replica, rep.next is the instance that serves after the update. Its BaselinePages are the responses from before the update, and its
 // PageResults the results of the page check so far.
 
-// newPageProbeSettings returns the settings with which a health.Checker requests the App's pages.
-func (e *Engine) newPageProbeSettings(want plan.Request, seen inventory.App) health.PageSettings {
-	return health.PageSettings{
-		Dial: e.PageDial, Files: e.Incus, MinHealthy: want.Rollout.MinHealthyTime, Limit: want.Rollout.HealthyDeadline,
-		Semaphore:    make(chan struct{}, 1), // a semaphore that allows one request at a time
-		DownBackends: func(ctx context.Context, since time.Time) []string { return e.downBackends(ctx, want, seen, since) },
-	}
-}
-
-// downBackends returns the names of the stacks and Apps behind a proxy that have been down at any point since the given time. While the proxy's old
-// instance runs, it ignores backends that were already down before the update: a page that worked then doesn't depend on them.
-func (e *Engine) downBackends(ctx context.Context, want plan.Request, seen inventory.App, since time.Time) []string {
-	if want.Start.IsSandboxed { // a trial on a copy of the data can't reach any backend
-		return []string{"all that is outside the sandbox"}
-	}
-
-	backends := seen.Project.OfApp(want.Backends()...)
-	if old := seen.First(); old != nil && old.Running() {
-		backends = slices.DeleteFunc(backends, func(raw incus.Instance) bool { return !raw.Running() })
-	}
-	now, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
-	if err != nil { // the next check tries again
-		return nil
-	}
-	return now.DownWorkloads(backends, since)
-}
-
 // awaitKeptPages waits until the App's instances that are not replaced pass their page checks.
 func awaitKeptPages(r *run, ctx context.Context) error {
 	for _, rep := range r.replicas {
 		if rep.Creates() || !rep.next.BaselinePages.HaveRequirements() {
 			continue
 		}
-		if err := r.awaitPagesOrRestart(ctx, rep); err != nil {
+		if err := pageCheckOf(r).awaitPagesOrRestart(ctx, rep); err != nil {
 			return &stepError{kind: ErrGate, instance: rep.next.Name, doing: "get the page of " + rep.next.Name + " with the new version", err: err}
 		}
 	}
@@ -65,15 +34,15 @@ func awaitKeptPages(r *run, ctx context.Context) error {
 
 // awaitPagesOrRestart waits for the pages of an instance that is not replaced. If the pages stay broken and the rollout has not restarted the
 // instance yet, it restarts the instance once, because its program may not reconnect to a service that was stopped.
-func (r *run) awaitPagesOrRestart(ctx context.Context, rep *replica) error {
+func (c pageCheck) awaitPagesOrRestart(ctx context.Context, rep *replica) error {
 	await := func(mayRestart bool) error {
-		target := r.newCheckTarget(rep.next.App, rep.serving())
+		target := c.newCheckTarget(rep.next.App, rep.serving())
 		target.Seen = rep.serving()
 		target.BaselinePages = rep.next.BaselinePages
 		target.PageResults = rep.next.PageResults
 		target.MayRestart = mayRestart
 
-		err := r.checker.AwaitPages(ctx, target)
+		err := c.checker.AwaitPages(ctx, target)
 		rep.next.PageResults = target.PageResults
 		return err
 	}
@@ -82,7 +51,7 @@ func (r *run) awaitPagesOrRestart(ctx context.Context, rep *replica) error {
 		if err := await(true); err == nil || ctx.Err() != nil {
 			return err
 		}
-		if err := r.restartKept(ctx, rep); err != nil {
+		if err := c.restartKept(ctx, rep); err != nil {
 			return err
 		}
 	}
@@ -114,28 +83,28 @@ func awaitRolledPages(r *run, ctx context.Context) error {
 const maxQuotedOutputs = 2
 
 // explainPage adds advice to the Failure of a page check. It also adds the output of other updated services, which may show the cause.
-func (r *run) explainPage(ctx context.Context, f *Failure, broken health.PageError) {
+func (c pageCheck) explainPage(ctx context.Context, f *Failure, broken health.PageError) {
 	const fromCloudInit = false
 	quoted := 0
-	for _, n := range r.group.newInstances() {
-		isFirstOfOtherService := n.run != r && n.rep == n.run.replicas[0]
+	for _, n := range c.group.newInstances() {
+		isFirstOfOtherService := n.run != c.run && n.rep == n.run.replicas[0]
 		if !isFirstOfOtherService || quoted == maxQuotedOutputs {
 			continue
 		}
-		if output := r.instances.LastOutput(ctx, n.rep.next.Name, fromCloudInit); output != "" {
+		if output := c.instances.LastOutput(ctx, n.rep.next.Name, fromCloudInit); output != "" {
 			f.Output = fmt.Sprintf("%s\n\nLast output of %s:\n%s", cmp.Or(f.Output, "(none)"), n.rep.next.Name, output)
 			quoted++
 		}
 	}
 
-	f.Advice = "Fix the cause and apply again, or undo your change. " + r.adviceOnPage(broken)
+	f.Advice = "Fix the cause and apply again, or undo your change. " + c.adviceOnPage(broken)
 }
 
 // adviceOnPage returns advice for a failed page check, including the setting that turns the check off.
-func (r *run) adviceOnPage(broken health.PageError) string {
-	withoutCheck := fmt.Sprintf("set overrides = { %q = { page = { enabled = false } } }", r.want.App.Config[app.KeyService])
+func (c pageCheck) adviceOnPage(broken health.PageError) string {
+	withoutCheck := fmt.Sprintf("set overrides = { %q = { page = { enabled = false } } }", c.want.App.Config[app.KeyService])
 	switch {
-	case r.want.App.IsService(): // the text above applies
+	case c.want.App.IsService(): // the text above applies
 	case broken.IsClosed: // the new version doesn't listen on the port
 		withoutCheck = "set health = { tcp = { port = PORT } } with a port that it has"
 	default:
@@ -145,7 +114,7 @@ func (r *run) adviceOnPage(broken health.PageError) string {
 	if broken.IsClosed {
 		return fmt.Sprintf("If the new version doesn't need port %d, remove that port from the configuration, or %s.", broken.Port, withoutCheck)
 	}
-	return r.adviceOnDeadline() + " If you migrate by hand after the update, or the new version has no such page, " + withoutCheck + "."
+	return c.adviceOnDeadline() + " If you migrate by hand after the update, or the new version has no such page, " + withoutCheck + "."
 }
 
 // adviceOnDeadline suggests a healthy_deadline that is longer than the time which the failed update was given.

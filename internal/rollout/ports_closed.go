@@ -49,7 +49,7 @@ func closePorts(r *run, ctx context.Context) error {
 		return nil
 	}
 	// Where possible, new connections wait during the downtime instead of being refused.
-	r.makeClientsWait(ctx, r.continuingInstances(func(rep *replica) *inventory.Instance { return rep.Current })...)
+	holderOf(r).makeClientsWait(ctx, holderOf(r).continuingInstances(func(rep *replica) *inventory.Instance { return rep.Current })...)
 
 	r.closed = true
 	r.closedAt = r.Clock.Now()
@@ -77,7 +77,7 @@ func closeKeptPorts(r *run, ctx context.Context) error {
 
 // startsWithPorts reports whether the instance that a replica has after the update may have its NAT devices before the update is final.
 func (r *run) startsWithPorts(rep *replica) bool {
-	return r.want.App.IsService() && r.isInJointRollout() && !r.want.Ended && (r.holdOf(rep).Blocks || r.want.LetsClientsInEarly())
+	return r.want.App.IsService() && r.isInJointRollout() && !r.want.Ended && (holderOf(r).holdOf(rep).Blocks || r.want.LetsClientsInEarly())
 }
 
 // forwardPortsEarly gives the stopped instance of a replica its NAT devices, if it may have them already.
@@ -92,7 +92,7 @@ func (r *run) forwardPortsEarly(ctx context.Context, rep *replica, instance stri
 // interrupt it.
 func openPorts(r *run, ctx context.Context) error {
 	err := uninterrupted(ctx, func(ctx context.Context) error {
-		if err := r.releaseAll(ctx); err != nil {
+		if err := holderOf(r).releaseAll(ctx); err != nil {
 			return err
 		}
 		if err := r.forEachReplica(ctx, 1, plan.Replace, through(r, plan.Switching)); err != nil {
@@ -116,7 +116,7 @@ func openPorts(r *run, ctx context.Context) error {
 func closePortsAgain(b *rollback, ctx context.Context) error {
 	mayBeOpen := b.group.commitSent || (b.closed && b.want.LetsClientsInEarly()) // openPorts runs right after the commit is sent
 	if mayBeOpen {
-		b.makeClientsWait(ctx, b.continuingInstances(func(rep *replica) *inventory.Instance { return cmp.Or(rep.next.Seen, rep.Current) })...)
+		holderOf(b.run).makeClientsWait(ctx, holderOf(b.run).continuingInstances(func(rep *replica) *inventory.Instance { return cmp.Or(rep.next.Seen, rep.Current) })...)
 		_ = b.router.ClosePortsAtOnce(ctx) // a failure is harmless, because the instances are about to stop
 	}
 	return nil
@@ -172,7 +172,7 @@ func (g *group) closedPortsTexts(ctx context.Context) []string {
 		facts = append(facts, fmt.Sprintf("The published ports (%s) were closed to clients from %s on.",
 			strings.Join(ports, ", "), since.UTC().Format("15:04:05 MST")))
 	}
-	if slices.ContainsFunc(g.runs, func(r *run) bool { return len(r.want.Neighbours.Clients) > 0 && r.blocksNeighbours() }) {
+	if slices.ContainsFunc(g.runs, func(r *run) bool { return len(r.want.Neighbours.Clients) > 0 && holderOf(r).blocksNeighbours() }) {
 		facts = append(facts, "Other stacks could not reach the new version, even on its behalf.")
 	}
 	if others := g.othersWithClosedPorts(ctx); len(others) > 0 {

@@ -3,17 +3,22 @@ package rollout
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/upgrade"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
+
+// forecast finds the problems of a run before it changes anything.
+type forecast struct{ *run }
+
+func forecastOf(r *run) forecast { return forecast{r} }
 
 // Preflight returns the problems that would stop the rollout of a group, such as a name in use or a missing network. It changes nothing.
 // Terraform's plan shows the problems as warnings and errors.
@@ -25,7 +30,7 @@ func (e *Engine) Preflight(ctx context.Context, apps ...Planned) (all []inventor
 	var lacking []string
 	for _, r := range g.runs {
 		lacking = append(lacking, container.LackingDockerEnv(r.want.App, r.plan, r.seen)...)
-		problems, err := r.foresee(ctx)
+		problems, err := forecastOf(r).foresee(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -41,31 +46,31 @@ func (e *Engine) Preflight(ctx context.Context, apps ...Planned) (all []inventor
 }
 
 // foresee adds to the problems of a run those that an apply finds later, and what only a plan says.
-func (r *run) foresee(ctx context.Context) ([]inventory.Problem, error) {
-	problems, err := r.problems(ctx)
+func (f forecast) foresee(ctx context.Context) ([]inventory.Problem, error) {
+	problems, err := f.problems(ctx)
 	if err != nil {
 		return nil, err
 	}
-	found, ofImage, err := r.engine.images(r.site.Architectures).Check(ctx, imageRequest(r))
+	found, ofImage, err := f.engine.images(f.site.Architectures).Check(ctx, imageRequest(f.run))
 	if err != nil {
 		return nil, err
 	}
-	ofChecks := append(r.gateWarnings(ctx, found), r.restartWarnings(ctx, found)...)
-	ofInstances := append(preflight.CheckInstances(ctx, changeOf(r), found), preflight.OverwriteWarnings(ctx, changeOf(r))...)
-	notices, err := preflight.UpstreamWarnings(ctx, changeOf(r))
+	ofChecks := append(f.gateWarnings(ctx, found), monitoringOf(f.run).restartWarnings(ctx, found)...)
+	ofInstances := append(preflight.CheckInstances(ctx, changeOf(f.run), found), preflight.OverwriteWarnings(ctx, changeOf(f.run))...)
+	notices, err := preflight.UpstreamWarnings(ctx, changeOf(f.run))
 	if err != nil {
 		return nil, err
 	}
-	if r.members != nil {
-		notices = append(notices, r.members.RecoveryWarnings(ctx)...)
+	if f.members != nil {
+		notices = append(notices, f.members.RecoveryWarnings(ctx)...)
 	}
-	notices = slices.Concat(notices, preflight.Advice(changeOf(r)), preflight.ReachProblems(ctx, changeOf(r)))
-	ofReturn, err := r.restorePointProblems(ctx)
+	notices = slices.Concat(notices, preflight.Advice(changeOf(f.run)), preflight.ReachProblems(ctx, changeOf(f.run)))
+	ofReturn, err := f.restorePointProblems(ctx)
 	if err != nil {
 		return nil, err
 	}
-	ofPoints, err := r.pointStore().Warnings(ctx, plannedAppOf(r))
-	return slices.Concat(problems, ofImage, ofChecks, ofInstances, notices, ofReturn, ofPoints, upgrade.Check(ctx, r.plan, r.members)), err
+	ofPoints, err := f.pointStore().Warnings(ctx, plannedAppOf(f.run))
+	return slices.Concat(problems, ofImage, ofChecks, ofInstances, notices, ofReturn, ofPoints, upgrade.Check(ctx, f.plan, f.members)), err
 }
 
 // Planned is the plan of an App, with the App as it was just read.
@@ -115,13 +120,13 @@ func (e *Engine) EstimateDowntime(ctx context.Context, apps ...Planned) (preflig
 }
 
 // preflight returns an error if a problem would stop the run. It is called before the first change.
-func (r *run) preflight(ctx context.Context) error {
-	problems, err := r.problems(ctx)
+func (f forecast) preflight(ctx context.Context) error {
+	problems, err := f.problems(ctx)
 	if err != nil {
-		return r.unchangedFailure(nil, "check the server", err)
+		return f.unchangedFailure(nil, "check the server", err)
 	}
 	var all []error
-	if len(r.group.names) > 1 && r.plan.Has(plan.Create, plan.Replace) && !r.plan.Joint && !r.want.StartsFirst() {
+	if len(f.group.names) > 1 && f.plan.Has(plan.Create, plan.Replace) && !f.plan.Joint && !f.want.StartsFirst() {
 		all = append(all, errors.New("its new instances can't be rolled back together with other Apps. Apply this change separately"))
 	}
 	kind := inventory.ErrRefused
@@ -137,63 +142,37 @@ func (r *run) preflight(ctx context.Context) error {
 	if len(all) == 0 {
 		return nil
 	}
-	return r.unchangedFailure(kind, "start the rollout", errors.Join(all...))
+	return f.unchangedFailure(kind, "start the rollout", errors.Join(all...))
 }
 
 // problems returns all problems that would stop the run, and notices for the user.
-func (r *run) problems(ctx context.Context) ([]inventory.Problem, error) {
-	if len(r.seen.RestoredMembers()) > 0 { // names and volumes are about to change; the apply checks again when it has ended the return
-		return plannedAppOf(r).InterruptedReturn(), nil
+func (f forecast) problems(ctx context.Context) ([]inventory.Problem, error) {
+	if len(f.seen.RestoredMembers()) > 0 { // names and volumes are about to change; the apply checks again when it has ended the return
+		return plannedAppOf(f.run).InterruptedReturn(), nil
 	}
 
-	all, err := preflight.Check(ctx, changeOf(r))
+	all, err := preflight.Check(ctx, changeOf(f.run))
 	if err != nil {
 		return nil, err
 	}
 	all = slices.DeleteFunc(all, func(p inventory.Problem) bool { // the rollout creates such an upstream first, and closes all ports first
-		return r.group.hasApp(p.Upstream) || (r.plan.Joint && r.group.hasApp(p.Holder))
+		return f.group.hasApp(p.Upstream) || (f.plan.Joint && f.group.hasApp(p.Holder))
 	})
-	undecided, err := preflight.UndecidedUpstreamProblems(ctx, changeOf(r))
+	undecided, err := preflight.UndecidedUpstreamProblems(ctx, changeOf(f.run))
 	if err != nil {
 		return nil, err
 	}
-	unrestored, err := preflight.UnrestoredProblems(ctx, changeOf(r))
+	unrestored, err := preflight.UnrestoredProblems(ctx, changeOf(f.run))
 	if err != nil {
 		return nil, err
 	}
-	all = slices.Concat(all, undecided, r.unheldClientProblems(), unrestored)
-	ofData, err := r.pointStore().Check(ctx, plannedAppOf(r))
-	if all = append(all, ofData...); err != nil || r.members == nil {
+	all = slices.Concat(all, undecided, f.unheldClientProblems(), unrestored)
+	ofData, err := f.pointStore().Check(ctx, plannedAppOf(f.run))
+	if all = append(all, ofData...); err != nil || f.members == nil {
 		return all, err
 	}
-	ofVolumes, err := r.members.VolumeProblems(ctx)
-	return slices.Concat(all, ofVolumes, r.members.SkewProblems(ctx)), err
-}
-
-// waitForUpstreams waits until the upstreams are healthy, because new instances would fail without them. Proxies don't wait: a single
-// broken backend must not block their updates.
-func (r *run) waitForUpstreams(ctx context.Context) error {
-	limit := r.want.Rollout.HealthyDeadline
-	deadline := r.Clock.Now().Add(limit)
-	for _, name := range r.want.App.Named() {
-		if !preflight.ConnectsByName(r.kind, r.want.App, r.plan) || r.group.hasApp(name) { // an App of the group goes forward first
-			continue
-		}
-		if r.group.joint.Point.Has(name) { // it may be broken by data that the rollout restores
-			continue
-		}
-		r.log(ctx, "wait until upstream "+name+" is healthy", app.StepLogFields())
-		switch err := preflight.AwaitUpstream(ctx, changeOf(r), name, deadline); {
-		case err != nil && ctx.Err() != nil:
-			return r.unchangedFailure(nil, "start the rollout", err)
-		case err != nil:
-			f := r.unchangedFailure(ErrUpstream, "start the rollout",
-				fmt.Errorf("upstream App %q did not become healthy within %s: %w", name, retry.Text(limit), err))
-			f.Advice = fmt.Sprintf("Fix App %q and apply again.", name)
-			return f
-		}
-	}
-	return nil
+	ofVolumes, err := f.members.VolumeProblems(ctx)
+	return slices.Concat(all, ofVolumes, f.members.SkewProblems(ctx)), err
 }
 
 func changeOf(r *run) preflight.PlannedChange {
@@ -201,4 +180,37 @@ func changeOf(r *run) preflight.PlannedChange {
 		Kind: r.kind, Want: r.want, Plan: r.plan, Seen: r.seen, Site: r.site,
 		Incus: r.Incus, Reader: r.reader(), Upstreams: r.engine.newUpstreams(), Volumes: r.volumes, Remotes: r.engine.Remotes,
 	}
+}
+
+func (r *run) asPlanned() Planned { return Planned{Want: r.want, Seen: r.seen, Plan: r.plan} }
+
+// gateWarnings returns the plan's warnings about how the App's new instances will be checked. found is their image. It returns nothing for a
+// service, because a stack reports this for all its services together.
+func (f forecast) gateWarnings(ctx context.Context, found image.Image) []inventory.Problem {
+	if f.want.App.IsService() || !f.plan.Has(plan.Create, plan.Replace) {
+		return nil
+	}
+	return health.Update{
+		Kind: f.kind, App: f.want.App, Image: found.Config, Pages: f.engine.Pages().BaselinePages(ctx, f.asPlanned())[f.appName],
+		Replaces: f.plan.Has(plan.Replace), HasDowntime: f.plan.Downtime != "",
+	}.Warnings()
+}
+
+// restorePointProblems returns a problem if the plan restores a restore point in which the App would not find its database.
+func (f forecast) restorePointProblems(ctx context.Context) ([]inventory.Problem, error) {
+	if f.plan.RestorePoint == "" || !f.plan.Has(plan.Replace) {
+		return nil, nil
+	}
+
+	points, err := f.engine.RestorePoints(ctx, plannedAppOf(f.run).Owner(), f.appName)
+	for _, p := range points {
+		saved, _ := p.App(f.appName) // the App's image at the time of the restore point
+		if p.Name != f.plan.RestorePoint || !f.want.HasImage(saved.Image) {
+			continue
+		}
+		if incompatible := f.engine.CheckEarlierData(ctx, f.want, saved.Digest, p.TagsOf(saved, f.want.App.Config[app.KeyService])); incompatible != nil {
+			return []inventory.Problem{inventory.Refusal("restore point %s %s", p.Name, incompatible)}, nil
+		}
+	}
+	return nil, err
 }

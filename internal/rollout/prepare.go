@@ -7,10 +7,13 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // This file has the preparation of one App, which every rollout runs before it changes any instance.
@@ -139,6 +142,32 @@ func (r *run) lockExistingVolumes(ctx context.Context) error {
 			return r.unchangedFailure(f.Kind, "lock volume "+wanted[name], f.Cause)
 		}
 		r.unlock = append(r.unlock, release)
+	}
+	return nil
+}
+
+// waitForUpstreams waits until the upstreams are healthy, because new instances would fail without them. Proxies don't wait: a single
+// broken backend must not block their updates.
+func (r *run) waitForUpstreams(ctx context.Context) error {
+	limit := r.want.Rollout.HealthyDeadline
+	deadline := r.Clock.Now().Add(limit)
+	for _, name := range r.want.App.Named() {
+		if !preflight.ConnectsByName(r.kind, r.want.App, r.plan) || r.group.hasApp(name) { // an App of the group goes forward first
+			continue
+		}
+		if r.group.joint.Point.Has(name) { // it may be broken by data that the rollout restores
+			continue
+		}
+		r.log(ctx, "wait until upstream "+name+" is healthy", app.StepLogFields())
+		switch err := preflight.AwaitUpstream(ctx, changeOf(r), name, deadline); {
+		case err != nil && ctx.Err() != nil:
+			return r.unchangedFailure(nil, "start the rollout", err)
+		case err != nil:
+			f := r.unchangedFailure(ErrUpstream, "start the rollout",
+				fmt.Errorf("upstream App %q did not become healthy within %s: %w", name, retry.Text(limit), err))
+			f.Advice = fmt.Sprintf("Fix App %q and apply again.", name)
+			return f
+		}
 	}
 	return nil
 }

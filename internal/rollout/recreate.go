@@ -41,7 +41,7 @@ func createAll(r *run, ctx context.Context) error {
 // An App that keeps running holds back its clients instead, at the moment at which it would stop.
 func stopAll(r *run, ctx context.Context) error {
 	if r.keepsRunning {
-		if err := r.holdKept(ctx); err != nil {
+		if err := holderOf(r).holdKept(ctx); err != nil {
 			return err
 		}
 		r.group.joint.earlySnapshots.recordExit(ctx, r)
@@ -97,7 +97,7 @@ func suspendAll(r *run, ctx context.Context) error {
 		return err
 	}
 	if !r.keepsRunning {
-		if err := r.holdKept(ctx); err != nil {
+		if err := holderOf(r).holdKept(ctx); err != nil {
 			return err
 		}
 	}
@@ -123,7 +123,7 @@ func measureHandover(r *run, _ context.Context) error {
 func startAll(r *run, ctx context.Context) error {
 	r.group.joint.mayHaveRunOnData.Store(true)
 	for _, rep := range r.replicas {
-		rep.startsUnchecked = r.isHeldOut(rep)
+		rep.startsUnchecked = holderOf(r).isHeldOut(rep)
 		if rep.paused && (rep.Action == plan.Leave || rep.Action == plan.Update) {
 			if err := r.startKept(ctx, rep); err != nil {
 				return &stepError{kind: ErrGate, instance: rep.Current.Name, doing: "bring " + rep.Current.Name + " back into service", err: err}
@@ -143,7 +143,7 @@ func (r *run) startKept(ctx context.Context, rep *replica) error {
 	if err := r.forwardPortsEarly(ctx, rep, rep.Current.Name); err != nil {
 		return err
 	}
-	now, err := r.startCurrent(ctx, rep.next.App, rep)
+	now, err := starterOf(r).startCurrent(ctx, rep.next.App, rep)
 	if err == nil {
 		rep.resume(now)
 	}
@@ -185,7 +185,7 @@ func (r *run) startNew(ctx context.Context) error {
 
 // promoteAll checks the kept instances once more, now that all health gates have passed, and then promotes the new instances.
 func promoteAll(r *run, ctx context.Context) error {
-	if slices.ContainsFunc(r.replicas, r.isHeldOut) && !r.plan.Has(plan.Create, plan.Replace) {
+	if slices.ContainsFunc(r.replicas, holderOf(r).isHeldOut) && !r.plan.Has(plan.Create, plan.Replace) {
 		return nil // see checkHeldOut
 	}
 	if err := r.checkAllKept(ctx); err != nil {
@@ -214,7 +214,7 @@ func promoteAll(r *run, ctx context.Context) error {
 
 // checkHeldOut checks the kept instances that couldn't reach the new version before clients were let in.
 func checkHeldOut(r *run, ctx context.Context) error {
-	if !slices.ContainsFunc(r.replicas, r.isHeldOut) {
+	if !slices.ContainsFunc(r.replicas, holderOf(r).isHeldOut) {
 		return nil
 	}
 	return r.checkAllKept(ctx)
@@ -232,10 +232,10 @@ func (r *run) checkAllKept(ctx context.Context) error {
 // checkKept checks an instance that has kept running during the update or was started without a check, and restarts it if the check fails. Its
 // program may not reconnect to a service that was stopped.
 func (r *run) checkKept(ctx context.Context, rep *replica) error {
-	stays := rep.Action == plan.Leave || rep.Action == plan.Update || (rep.Action == plan.Start && r.isHeldOut(rep))
+	stays := rep.Action == plan.Leave || rep.Action == plan.Update || (rep.Action == plan.Start && holderOf(r).isHeldOut(rep))
 	tookRestorePoint := r.group.joint.mayHaveJournal
 	programHasFinished := r.want.Ended
-	isUnchecked := r.keepsRunning || r.isHeldOut(rep)
+	isUnchecked := r.keepsRunning || holderOf(r).isHeldOut(rep)
 	if !isUnchecked || !tookRestorePoint || !stays || programHasFinished {
 		return nil
 	}
@@ -251,7 +251,7 @@ func (r *run) restartKept(ctx context.Context, rep *replica) error {
 	if err := uninterrupted(ctx, func(ctx context.Context) error { return r.instances.Stop(ctx, rep.Current.Name, rep.Current.VM) }); err != nil {
 		return err
 	}
-	now, err := r.startCurrent(ctx, rep.next.App, rep)
+	now, err := starterOf(r).startCurrent(ctx, rep.next.App, rep)
 	if err == nil {
 		rep.resume(now)
 	}

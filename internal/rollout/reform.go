@@ -37,7 +37,7 @@ func (r *run) findVolumesToClone(ctx context.Context) error {
 // formNewCluster creates the new cluster next to the old one. Other applies and dependent Apps treat its members as candidates, which may still
 // be discarded, until writeCommitTag has committed the return.
 func formNewCluster(r *run, ctx context.Context) error {
-	return r.form(ctx)
+	return clusterOf(r).form(ctx)
 }
 
 // commitNewCluster replaces the old cluster with the new one. A cancellation doesn't interrupt it.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/logs"
@@ -33,40 +32,42 @@ const (
 // replica is the state of one replica during a run.
 type replica struct {
 	plan.Task
-	planned      plan.Task // the task with the original instances, for messages
-	want         plan.Rendered
-	node         string // node of the new instance
-	spot         plan.Placement
-	next         health.Monitored // the new instance
-	volumes      *volume.Set
-	admittedAs   string        // the name under which admitNew has admitted the new instance
-	hasOwnWrites bool          // the old member may have the only copy of some writes
-	log          logs.Volume   // of the new instance
-	point        restore.Point // with the data of the old instance
-	found        restore.Point // with the data that a first instance has found; see app.KeyFound
+	planned    plan.Task // the task with the original instances, for messages
+	want       plan.Rendered
+	node       string // node of the new instance
+	spot       plan.Placement
+	next       health.Monitored // the new instance
+	volumes    *volume.Set
+	admittedAs string        // the name under which admitNew has admitted the new instance
+	log        logs.Volume   // of the new instance
+	point      restore.Point // with the data of the old instance
+	found      restore.Point // with the data that a first instance has found; see app.KeyFound
 
-	stage        progress
-	todo         plan.Sequence // the remaining steps
-	requested    sentRequests
-	upgradeSteps map[plan.Step]func(context.Context) error // nil unless the replica is the writer of a major upgrade
+	stage     progress
+	todo      plan.Sequence // the remaining steps
+	requested sentRequests
 
-	files          []renderer.File     // files to write to the new instance
-	lacksFiles     bool                // it gets them after its rename
-	upstreams      inventory.Upstreams // upstream addresses in the configuration of the new instance
-	deadline       time.Time           // time by which the new instance must be healthy
-	healthySince   time.Time           // when the new instance last became healthy
-	stopped        time.Time           // when the downtime began; zero if this apply hasn't stopped the old instance
-	handover       time.Duration       // see app.KeyHandover; zero if this apply tells nothing about later ones
-	restarted      *health.Monitored   // the instance that stays, once the rollout has started it again
-	retried        bool                // see app.KeyRetried
-	paused         bool                // it keeps its instance, which a joint rollout may have stopped
-	pausesRestarts bool                // the promotion has left the restarts of the new instance off
-	isHeld         bool                // the instance that serves afterwards may have launcher.HoldKey
-	isFinal        bool                // clients may have written to the new instance, so it is not rolled back
-	onExit         func()              // is called early in a stop of the old instance, when its program has ended; optional
+	deadline  time.Time         // time by which the new instance must be healthy
+	stopped   time.Time         // when the downtime began; zero if this apply hasn't stopped the old instance
+	handover  time.Duration     // see app.KeyHandover; zero if this apply tells nothing about later ones
+	restarted *health.Monitored // the instance that stays, once the rollout has started it again
+	paused    bool              // it keeps its instance, which a joint rollout may have stopped
+	isHeld    bool              // the instance that serves afterwards may have launcher.HoldKey
+	isFinal   bool              // clients may have written to the new instance, so it is not rolled back
+	onExit    func()            // is called early in a stop of the old instance, when its program has ended; optional
 
 	// startsUnchecked is set if the kept instance can't be healthy before clients are let in. checkHeldOut checks it then.
 	startsUnchecked bool
+
+	// The steps are the methods of these parts, each of which keeps the state that is its own. actions maps a step to its method.
+	creation  *creation
+	gating    *gating
+	indexes   *indexCheck
+	promotion *promotion
+	old       *predecessor
+	member    *membership
+	inPlace   *inPlaceUpdate
+	actions   map[plan.Step]func(context.Context) error
 }
 
 // addReplicas sets r.replicas. nodes has the chosen node of each new instance that isn't pinned to one.
@@ -75,6 +76,7 @@ func (r *run) addReplicas(nodes map[string]string) {
 	for _, t := range r.plan.Tasks {
 		key := t.Replica.Key
 		rep := &replica{Task: t, planned: t, want: r.plan.Rendered[key], node: cmp.Or(r.site.NodeOf(t), nodes[key])}
+		rep.bindSteps(r)
 		rep.spot = r.spots[key]
 		rep.next = health.Monitored{Name: r.plan.InitialName(t), App: r.want.AppOf(key)}
 		rep.volumes = r.volumes.OfTask(r.seen, t, rep.node)
@@ -82,7 +84,7 @@ func (r *run) addReplicas(nodes map[string]string) {
 			rep.next.CreatedByRun = r.id
 		}
 		if t.Action == plan.Leave && t.Current != nil && !r.want.Stopped { // an interrupted apply may have promoted it
-			rep.pausesRestarts = t.Current.RestartsPaused && t.Current.Running()
+			rep.promotion.pausesRestarts = t.Current.RestartsPaused && t.Current.Running()
 		}
 		found := plan.Findings{JoinsExistingGroup: r.group.isJoint() && !r.group.joint.HasNoInstances}
 		if t.Steps.Has(plan.PrepareMove) {

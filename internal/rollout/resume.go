@@ -17,17 +17,20 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// This file starts existing instances and waits until they are healthy: old instances during a rollback (startOldVersion), and instances that an
-// update stops but doesn't replace (startCurrent). r.members is nil unless the instances form a cluster.
+// starter starts the existing instances of an App, and waits until they are healthy. These are old instances in a rollback
+// (startOldVersion), and instances that an update stops but keeps (startCurrent).
+type starter struct{ *run }
+
+func starterOf(r *run) starter { return starter{r} }
 
 // startOldVersion starts an old instance and waits until it is healthy. Every operation that returns an App to an earlier state starts its instances this
 // way. It returns the instance and the time at which it became healthy.
 //
 // The instance may pass the health check of either the previous or the new configuration, since either check may be wrong. The timeout is that of a rollback,
 // which may be longer than the deadline of a new instance.
-func (r *run) startOldVersion(ctx context.Context, old *inventory.Instance) (*inventory.Instance, time.Time, error) {
-	target := &health.Monitored{App: r.want.AppOf(old.Tags.Replica)}
-	switch previous := r.want.OldApp(old.Tags.Replica); {
+func (s starter) startOldVersion(ctx context.Context, old *inventory.Instance) (*inventory.Instance, time.Time, error) {
+	target := &health.Monitored{App: s.want.AppOf(old.Tags.Replica)}
+	switch previous := s.want.OldApp(old.Tags.Replica); {
 	case old.Tags.Upgrade != "": // the instance is part of a database's major upgrade
 		target.App, target.App.Health = previous, nil // the user's health check may need standbys that haven't started yet
 	case !reflect.DeepEqual(previous, target.App):
@@ -35,30 +38,30 @@ func (r *run) startOldVersion(ctx context.Context, old *inventory.Instance) (*in
 	}
 
 	const minHealthy = 0 // one passing check is enough
-	return r.startWithPorts(ctx, target, old, minHealthy, r.want.Rollout.RollbackTimeout())
+	return s.startWithPorts(ctx, target, old, minHealthy, s.want.Rollout.RollbackTimeout())
 }
 
 // startCurrent starts a replica's existing instance, and waits until it passes the health gate of configuration a. One passing check is enough if the
 // rollout itself has stopped the instance temporarily.
-func (r *run) startCurrent(ctx context.Context, a renderer.App, rep *replica) (*inventory.Instance, error) {
+func (s starter) startCurrent(ctx context.Context, a renderer.App, rep *replica) (*inventory.Instance, error) {
 	if rep.startsUnchecked {
 		running := *rep.Current
 		running.State = inventory.Running
-		return &running, r.startOrUnfreeze(ctx, rep.Current)
+		return &running, s.startOrUnfreeze(ctx, rep.Current)
 	}
 
-	minHealthy := r.want.Rollout.MinHealthyTime
+	minHealthy := s.want.Rollout.MinHealthyTime
 	if stoppedByRollout := rep.paused; stoppedByRollout {
 		minHealthy = 0
 	}
-	rep.restarted = r.newCheckTarget(a, rep.Current)
+	rep.restarted = s.newCheckTarget(a, rep.Current)
 	rep.restarted.NeedsAddress = true
 
-	start := r.startWithPorts
-	if r.closed { // the update has closed the published ports, and opens them itself after all health gates have passed
-		start = r.startExisting
+	start := s.startWithPorts
+	if s.closed { // the update has closed the published ports, and opens them itself after all health gates have passed
+		start = s.startExisting
 	}
-	now, _, err := start(ctx, rep.restarted, rep.Current, minHealthy, r.want.Rollout.HealthyDeadline)
+	now, _, err := start(ctx, rep.restarted, rep.Current, minHealthy, s.want.Rollout.HealthyDeadline)
 	return now, err
 }
 
@@ -74,13 +77,13 @@ func (r *run) newCheckTarget(a renderer.App, i *inventory.Instance) *health.Moni
 
 // resumeStopped calls startOldVersion for each replica that shouldResume selects, and continues after a failure. It does nothing if the App is a job that has
 // finished (r.want.Ended), because its instances are then meant to stay stopped.
-func (r *run) resumeStopped(ctx context.Context, shouldResume func(*replica) bool) error {
+func (s starter) resumeStopped(ctx context.Context, shouldResume func(*replica) bool) error {
 	var errs []error
-	for _, rep := range r.replicas {
-		if rep.Current == nil || r.want.Ended || !shouldResume(rep) {
+	for _, rep := range s.replicas {
+		if rep.Current == nil || s.want.Ended || !shouldResume(rep) {
 			continue
 		}
-		now, _, err := r.startOldVersion(ctx, rep.Current)
+		now, _, err := s.startOldVersion(ctx, rep.Current)
 		if errs = append(errs, err); err == nil {
 			rep.resume(now) // only records the running instance
 		}
@@ -90,35 +93,35 @@ func (r *run) resumeStopped(ctx context.Context, shouldResume func(*replica) boo
 
 // startWithPorts is like startExisting, but also opens the instance's published ports as soon as it listens, because the instance or other services
 // may need those ports to become healthy. Until then, clients keep waiting. The ports of a cluster's member are not opened early.
-func (r *run) startWithPorts(ctx context.Context, target *health.Monitored, i *inventory.Instance,
+func (s starter) startWithPorts(ctx context.Context, target *health.Monitored, i *inventory.Instance,
 	minHealthy, timeout time.Duration,
 ) (*inventory.Instance, time.Time, error) {
-	if len(app.PortsOf(i.Config)) == 0 || r.members != nil {
-		return r.startExisting(ctx, target, i, minHealthy, timeout)
+	if len(app.PortsOf(i.Config)) == 0 || s.members != nil {
+		return s.startExisting(ctx, target, i, minHealthy, timeout)
 	}
 
 	isOpen := false
 	open := func() {
 		if !isOpen {
 			isOpen = true
-			r.reopenPorts(ctx, i)
+			s.reopenPorts(ctx, i)
 		}
 	}
 	// These hooks run after each health check. A pass proves that the instance listens; after a failure, look at its sockets.
 	target.OnPass = open
 	target.OnFail = func() {
-		if !isOpen && r.listensOnPublishedPort(ctx, i) {
+		if !isOpen && s.listensOnPublishedPort(ctx, i) {
 			open()
 		}
 	}
-	return r.startExisting(ctx, target, i, minHealthy, timeout)
+	return s.startExisting(ctx, target, i, minHealthy, timeout)
 }
 
 // listensOnPublishedPort reports whether an instance listens on any port to which a published port of the host is forwarded.
-func (r *run) listensOnPublishedPort(ctx context.Context, i *inventory.Instance) bool {
+func (s starter) listensOnPublishedPort(ctx context.Context, i *inventory.Instance) bool {
 	ctx, stop := context.WithTimeout(ctx, retry.ShortCheckTimeout)
 	defer stop()
-	open, _ := sockets.Open(ctx, r.Incus, i.Name) // if the client may not read the sockets, the ports open when a health check passes
+	open, _ := sockets.Open(ctx, s.Incus, i.Name) // if the client may not read the sockets, the ports open when a health check passes
 	return slices.ContainsFunc(app.PortsOf(i.Config), func(p app.Published) bool {
 		return slices.Contains(open.TCP, p.Target) || slices.Contains(open.UDP, p.Target)
 	})
@@ -126,53 +129,53 @@ func (r *run) listensOnPublishedPort(ctx context.Context, i *inventory.Instance)
 
 // startExisting starts or unfreezes instance i, and waits until it has passed its health checks for minHealthy. target says how to check i, and receives
 // its latest state in target.Seen. startExisting returns that state, and the time at which the instance became healthy.
-func (r *run) startExisting(ctx context.Context, target *health.Monitored, i *inventory.Instance,
+func (s starter) startExisting(ctx context.Context, target *health.Monitored, i *inventory.Instance,
 	minHealthy, timeout time.Duration,
 ) (*inventory.Instance, time.Time, error) {
-	r.router.Hide(i) // keep dependent Apps from using the instance until it is healthy
-	if err := r.startOrUnfreeze(ctx, i); err != nil {
+	s.router.Hide(i) // keep dependent Apps from using the instance until it is healthy
+	if err := s.startOrUnfreeze(ctx, i); err != nil {
 		return nil, time.Time{}, err
 	}
 
 	target.Name = i.Name
 	target.Started = true
 	target.IsReplicaDown = true // the replica is down, so check it more often
-	deadline := r.Clock.Now().Add(timeout)
-	if err := r.admit(ctx, target, deadline); err != nil { // its address may be unknown or new
+	deadline := s.Clock.Now().Add(timeout)
+	if err := admissionOf(s.run).admit(ctx, target, deadline); err != nil { // its address may be unknown or new
 		return nil, time.Time{}, err
 	}
-	if r.members != nil {
-		if err := r.members.Join(ctx, i.Tags.Replica, target, deadline); err != nil {
+	if s.members != nil {
+		if err := s.members.Join(ctx, i.Tags.Replica, target, deadline); err != nil {
 			return nil, time.Time{}, err
 		}
-		if err := r.members.CheckStarted(ctx, i.Tags.Replica, i.Name); err != nil {
+		if err := s.members.CheckStarted(ctx, i.Tags.Replica, i.Name); err != nil {
 			return nil, time.Time{}, err
 		}
 	}
 
-	passed, err := r.healthGate().Pass(ctx, target, gate.Limits{MinHealthy: minHealthy, Limit: timeout, Deadline: deadline})
+	passed, err := s.healthGate().Pass(ctx, target, gate.Limits{MinHealthy: minHealthy, Limit: timeout, Deadline: deadline})
 	if err != nil {
 		return nil, time.Time{}, fmt.Errorf("%s was started again but is not healthy: %w", i.Name, err)
 	}
 
-	r.healthGate().RecordPass(target)
-	r.router.ResetOverrides(i.Name)                // undoes Hide
-	r.router.TryRefreshUpstreams(ctx, target.Seen) // the replicas of its upstreams may have changed during the start
+	s.healthGate().RecordPass(target)
+	s.router.ResetOverrides(i.Name)                // undoes Hide
+	s.router.TryRefreshUpstreams(ctx, target.Seen) // the replicas of its upstreams may have changed during the start
 	target.Seen.Mounts = i.Mounts                  // keep these, because only a read of the whole App shows which volumes are local to a node
 	return target.Seen, passed.Since, nil
 }
 
-func (r *run) startOrUnfreeze(ctx context.Context, i *inventory.Instance) error {
-	r.log(ctx, "start "+i.Name+" again", nil)
+func (s starter) startOrUnfreeze(ctx context.Context, i *inventory.Instance) error {
+	s.log(ctx, "start "+i.Name+" again", nil)
 	if i.Frozen() {
-		if err := r.instances.Unfreeze(ctx, i.Name); err != nil {
+		if err := s.instances.Unfreeze(ctx, i.Name); err != nil {
 			return fmt.Errorf("could not unfreeze %s: %w", i.Name, err)
 		}
 		return nil
 	}
 
-	r.router.TryRefreshUpstreams(ctx, i) // write the current addresses of its upstreams, the Apps that it depends on, to its files
-	if err := r.instances.Start(ctx, i.Name); err != nil {
+	s.router.TryRefreshUpstreams(ctx, i) // write the current addresses of its upstreams, the Apps that it depends on, to its files
+	if err := s.instances.Start(ctx, i.Name); err != nil {
 		return fmt.Errorf("could not start %s: %w", i.Name, err)
 	}
 	return nil

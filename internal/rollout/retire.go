@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"strconv"
 
 	"golang.org/x/sync/errgroup"
 
@@ -19,7 +21,7 @@ import (
 // finishes the cleanup.
 func (r *run) commit(ctx context.Context) error {
 	for _, rep := range r.replicas {
-		_ = r.resumeRestarts(ctx, rep) // takeCommit tries again, and reports the error
+		_ = rep.promotion.resumeRestarts(ctx) // takeCommit tries again, and reports the error
 	}
 	if err := r.drainRemoved(ctx); err != nil {
 		return err
@@ -31,7 +33,7 @@ func (r *run) commit(ctx context.Context) error {
 		}
 	}
 	if err == nil {
-		err = r.closeControlPorts(ctx)
+		err = admissionOf(r).closeControlPorts(ctx)
 	}
 	if failure := (*Failure)(nil); r.want.Prior.New && errors.As(err, &failure) && !errors.Is(err, lease.ErrLost) {
 		// A returned error would make Terraform taint and recreate the App.
@@ -43,12 +45,12 @@ func (r *run) commit(ctx context.Context) error {
 	if err := r.finishUpgrade(ctx); err != nil {
 		return err
 	}
-	r.recordPages(ctx)
+	pageCheckOf(r).recordPages(ctx)
 	if len(r.replicas) > 0 {
 		r.router.WarnOfClosedTargets(ctx, r.replicas[0].next.Name)
 	}
 	r.engine.arrangeBoot(ctx, r.seen, r.warn)
-	return r.reportBrokenMembers()
+	return clusterOf(r).reportBrokenMembers()
 }
 
 // drainRemoved drains the replicas that are being removed, in parallel. It can't be cancelled in a group, or if the run has new instances.
@@ -116,7 +118,7 @@ func (r *run) retire(ctx context.Context) error {
 		}},
 		{"complete the switch of the endpoint", r.router.Commit},
 		{"store the resource's arguments for a later import", r.noteArguments},
-		{"store the labels", r.commitListing},
+		{"store the labels", listerOf(r).commitListing},
 		{"update the Apps that use this App as an upstream", func(ctx context.Context) error { return r.withdrawOld(ctx, false) }},
 	} {
 		if err := step.do(ctx); err != nil {
@@ -124,7 +126,7 @@ func (r *run) retire(ctx context.Context) error {
 		}
 	}
 	if r.plan.Order == plan.Members {
-		return r.retireMembers(ctx)
+		return clusterOf(r).retireMembers(ctx)
 	}
 	var retiring errgroup.Group
 	retiring.SetLimit(createParallel)
@@ -217,6 +219,35 @@ func (r *run) noteComplete(ctx context.Context) error {
 		}
 		if err := r.instances.Tag(ctx, i.Name, rep.want.Spec.InPlace.Description, map[string]string{app.KeyCreating: "false"}); err != nil {
 			return fmt.Errorf("could not update the provider's metadata on %s: %w", i.Name, err)
+		}
+	}
+	return nil
+}
+
+// commitWatches writes the final monitoring tags to each serving instance. These tags are not part of any configuration hash, so changing the timing
+// of the checks restarts nothing.
+func (r *run) commitWatches(ctx context.Context) error {
+	for _, rep := range r.replicas {
+		i := rep.serving()
+		if i == nil {
+			continue
+		}
+
+		config := maps.Clone(i.Config)
+		if port := rep.next.GivenUpPort; port != 0 {
+			// The provider guessed a port for the health check, but the instance never listened on it, so the watch must not check it. The promotion
+			// has recorded that in a tag, but i may have been read before that.
+			config[app.KeyUnanswered] = strconv.Itoa(port)
+		}
+		m := monitoringOf(r)
+		tags := m.tags(ctx, rep.Replica.Key, config, m.committedWatchOf(ctx, rep.Replica.Key, config))
+		maps.DeleteFunc(tags, func(key, value string) bool { return config[key] == value })
+		if len(tags) == 0 {
+			continue
+		}
+		err := retry.WhileTemporary(ctx, r.Clock, func() error { return r.instances.Tag(ctx, i.Name, rep.want.Spec.InPlace.Description, tags) })
+		if err != nil {
+			return fmt.Errorf("%s: %w", i.Name, err)
 		}
 	}
 	return nil

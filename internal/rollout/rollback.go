@@ -25,7 +25,7 @@ func (g *group) back(ctx context.Context, stages []stage[*groupRollback], failed
 	defer stop()
 	failure := failed.explain(ctx, cause)
 	if broken, is := errors.AsType[health.PageError](cause); is {
-		failed.explainPage(ctx, failure, broken)
+		pageCheckOf(failed).explainPage(ctx, failure, broken)
 	}
 	switch lost := errors.Join(failed.engine.lostLock(ctx), cause); {
 	case errors.Is(lost, lease.ErrLost): // an error from the App type may not wrap it
@@ -130,7 +130,7 @@ func removeNew(b *rollback, ctx context.Context) error {
 
 // resumeOld starts the instances that the rollout has only stopped, and then those that it wanted to replace.
 func resumeOld(b *rollback, ctx context.Context) error {
-	err := b.resumeStopped(ctx, func(rep *replica) bool {
+	err := starterOf(b.run).resumeStopped(ctx, func(rep *replica) bool {
 		wasDown := (rep.Action == plan.Start || rep.Action == plan.Remove) && !rep.planned.Current.Running() && rep.next.Seen == nil
 		return rep.paused && (!wasDown || rep.planned.Current.Halted)
 	})

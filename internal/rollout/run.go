@@ -90,7 +90,7 @@ func (e *Engine) newRun(ctx context.Context, want plan.Request, kind renderer.Re
 	r.router = traffic.NewRouter(e.Incus, e.newUpstreams(), route, r.warn)
 	r.checker = &health.Checker{
 		Reader: e.reader(), App: r.appName, Type: kind, Prober: e.Look, Timeout: want.Health.Timeout, Traffic: r.router.Ports(),
-		Interval: want.Health.Interval, Timing: want.Watch.Timing, Log: e.log, PageCheck: e.newPageProbeSettings(want, seen),
+		Interval: want.Health.Interval, Timing: want.Watch.Timing, Log: e.log, PageCheck: e.Pages().newPageProbeSettings(want, seen),
 		Instances: e.Incus, ReadFile: r.instances.ReadFile, AgentWait: min(retry.AgentTimeout, (want.Rollout.HealthyDeadline-want.Rollout.MinHealthyTime)/2),
 	}
 	if want.Endpoint != nil {
@@ -126,7 +126,7 @@ func (r *run) finish(ctx context.Context, result *Result, outcome error) {
 	if len(r.replicas) > 0 {
 		result.PageResults = r.replicas[0].next.PageResults
 	}
-	r.revokeUnusedAccess(ctx, outcome)
+	admissionOf(r).revokeUnusedAccess(ctx, outcome)
 	after, lost := r.readBack(ctx)
 	r.deleteImages(ctx, result.App, after)
 	switch {

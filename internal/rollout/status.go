@@ -15,7 +15,7 @@ import (
 func (e *Engine) CheckNow(ctx context.Context, kind renderer.Renderer, want plan.DesiredState, seen inventory.App) (checked bool, unhealthy error) {
 	checker := &health.Checker{
 		Reader: e.reader(), App: seen.Name, Type: kind, Prober: e.Look, Timeout: want.Health.Timeout, Instances: e.Incus, ReadFile: e.Instances().ReadFile,
-		PageCheck: e.newPageProbeSettings(plan.Request{DesiredState: want}, seen),
+		PageCheck: e.Pages().newPageProbeSettings(plan.Request{DesiredState: want}, seen),
 	}
 
 	for _, key := range seen.Keys() {

@@ -11,43 +11,54 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// actions maps each step of Forward and Commit to its function. The functions are idempotent, because a later run repeats the steps of an
-// interrupted run.
-var actions = map[plan.Step]func(*run, context.Context, *replica) error{
-	plan.CheckCluster:   (*run).checkCluster,
-	plan.PrepareMove:    (*run).prepareMove,
-	plan.PrepareVolumes: (*run).prepareVolumes,
-	plan.SnapshotFound:  (*run).snapshotFound,
-	plan.CreateInstance: (*run).create,
-	plan.StartInstance:  (*run).start,
-	plan.JoinCluster:    (*run).join,
-	plan.GetHealthy:     (*run).awaitHealthy,
-	plan.AnnounceNew:    (*run).announceNew,
-	plan.StopNew:        (*run).stopNew,
-	plan.RenameNew:      (*run).renameNew,
-	plan.Promote:        (*run).promote,
-	plan.SwitchTraffic:  (*run).switchTraffic,
-	plan.Settle:         (*run).settle,
-	plan.AcceptClients:  (*run).acceptClients,
+// bindSteps gives a replica the function for each step that can be rolled back or commits. The functions are idempotent, because a later run repeats
+// the steps of an interrupted run.
+func (rep *replica) bindSteps(r *run) {
+	rep.creation = &creation{run: r, rep: rep}
+	rep.gating = &gating{run: r, rep: rep}
+	rep.indexes = &indexCheck{run: r, rep: rep}
+	rep.promotion = &promotion{run: r, rep: rep}
+	rep.old = &predecessor{run: r, rep: rep}
+	rep.member = &membership{run: r, rep: rep}
+	rep.inPlace = &inPlaceUpdate{run: r, rep: rep}
 
-	plan.CopyAhead:        copyAhead,
-	plan.RouteAway:        (*run).routeAway,
-	plan.WithdrawOld:      withdrawOld,
-	plan.DrainOld:         (*run).drainOld,
-	plan.StopOld:          (*run).stopOld,
-	plan.SnapshotOld:      (*run).snapshotOld,
-	plan.CopyOld:          (*run).copyOld,
-	plan.SuspendOld:       (*run).suspendOld,
-	plan.RemoveOldMember:  (*run).removeOldMember,
-	plan.DeleteOld:        (*run).deleteOld,
-	plan.DeleteOldVolumes: (*run).deleteOldVolumes,
+	rep.actions = map[plan.Step]func(context.Context) error{
+		plan.PrepareMove:    rep.creation.prepareMove,
+		plan.PrepareVolumes: rep.creation.prepareVolumes,
+		plan.SnapshotFound:  rep.creation.snapshotFound,
+		plan.CreateInstance: rep.creation.create,
+		plan.StopNew:        rep.creation.stopNew,
+		plan.RenameNew:      rep.creation.renameNew,
+		plan.StartInstance:  rep.creation.start,
+		plan.GetHealthy:     rep.gating.awaitHealthy,
+		plan.Promote:        rep.promotion.promote,
+		plan.SwitchTraffic:  rep.promotion.switchTraffic,
+		plan.Settle:         rep.promotion.settle,
 
-	plan.ResizeVolumes: (*run).resizeVolumes,
-	plan.RestoreName:   (*run).restoreStableName,
-	plan.Reload:        (*run).reloadFiles,
-	plan.VerifyReload:  (*run).verifyReload,
-	plan.Configure:     (*run).configureInPlace,
-	plan.StartStopped:  (*run).startInPlace,
+		plan.CopyAhead:   rep.old.copyAhead,
+		plan.RouteAway:   rep.old.routeAway,
+		plan.WithdrawOld: rep.old.withdraw,
+		plan.DrainOld:    rep.old.drainOld,
+		plan.StopOld:     rep.old.stopOld,
+		plan.SnapshotOld: rep.old.snapshotOld,
+		plan.CopyOld:     rep.old.copyOld,
+		plan.SuspendOld:  rep.old.suspendOld,
+		plan.DeleteOld:   rep.old.deleteOld,
+
+		plan.CheckCluster:     rep.member.checkCluster,
+		plan.JoinCluster:      rep.member.join,
+		plan.AnnounceNew:      rep.member.announceNew,
+		plan.RemoveOldMember:  rep.member.removeOldMember,
+		plan.DeleteOldVolumes: rep.member.deleteOldVolumes,
+
+		plan.ResizeVolumes: rep.inPlace.resizeVolumes,
+		plan.RestoreName:   rep.inPlace.restoreStableName,
+		plan.Reload:        rep.inPlace.reloadFiles,
+		plan.VerifyReload:  rep.inPlace.verifyReload,
+		plan.Configure:     rep.inPlace.configureInPlace,
+		plan.StartStopped:  rep.inPlace.startInPlace,
+		plan.AcceptClients: rep.inPlace.acceptClients,
+	}
 }
 
 // takeThrough takes a replica's remaining steps up to the end of a part.
@@ -70,7 +81,7 @@ func (r *run) takeCommit(ctx context.Context, rep *replica) error {
 	if len(rep.todo.All()) > 0 || rep.Creates() {
 		rep.stage = committed
 	}
-	if err := r.resumeRestarts(ctx, rep); err != nil {
+	if err := rep.promotion.resumeRestarts(ctx); err != nil {
 		return err
 	}
 	for _, step := range rep.todo.All() {
@@ -104,11 +115,7 @@ func (r *run) take(ctx context.Context, rep *replica, step plan.Step) error {
 	if err == nil || rep.stage >= promoted {
 		ctx = r.withReplica(ctx, rep)
 		r.logStep(ctx, rep, step)
-		if own := rep.upgradeSteps[step]; own != nil {
-			err = own(ctx)
-		} else {
-			err = actions[step](r, ctx, rep)
-		}
+		err = rep.actions[step](ctx)
 	}
 	if err != nil {
 		return rep.failed(step, err)

@@ -22,24 +22,24 @@ type SwitchoverResult struct {
 // member may be chosen. want must describe the deployed configuration, but needs no secrets. Errors are of type *Failure.
 func (e *Engine) Switchover(ctx context.Context, want plan.Request, to string) (result SwitchoverResult, err error) {
 	const doing = "switch over"
-	err = e.withDeployed(ctx, want, doing, checkRestartable, func(ctx context.Context, r *run) error {
-		leader, successors, err := r.successors(ctx, to)
+	err = withDeployed(ctx, e, want, doing, checkRestartable, func(ctx context.Context, d deployed) error {
+		leader, successors, err := d.successors(ctx, to)
 		result = SwitchoverResult{From: leader, To: leader}
 		if err != nil {
-			return unchanged(nil, r.appName, doing, err)
+			return unchanged(nil, d.appName, doing, err)
 		}
 		if len(successors) == 0 {
 			return nil
 		}
 
-		r.log(ctx, "switch over from "+leader.Instance, app.StepLogFields())
-		err = r.members.HandOverTo(ctx, leader, successors)
+		d.log(ctx, "switch over from "+leader.Instance, app.StepLogFields())
+		err = d.members.HandOverTo(ctx, leader, successors)
 		if err == nil {
-			result.To, _, err = r.members.Leader(ctx)
+			result.To, _, err = d.members.Leader(ctx)
 		}
 		if err != nil {
-			advice := fmt.Sprintf("`homelabops status %s` shows the present roles.", r.appName)
-			return &Failure{Kind: err, App: r.appName, Doing: doing, Cause: err, Advice: advice}
+			advice := fmt.Sprintf("`homelabops status %s` shows the present roles.", d.appName)
+			return &Failure{Kind: err, App: d.appName, Doing: doing, Cause: err, Advice: advice}
 		}
 		return nil
 	})
@@ -50,15 +50,15 @@ func (e *Engine) Switchover(ctx context.Context, want plan.Request, to string) (
 // errors are those of Switchover.
 func (e *Engine) ForcePromotion(ctx context.Context, want plan.Request, to string) (result SwitchoverResult, err error) {
 	const doing = "promote a standby"
-	err = e.withDeployed(ctx, want, doing, checkPromotable, func(ctx context.Context, r *run) error {
-		if r.members == nil {
-			return unchanged(nil, r.appName, doing, errors.New("it has no standbys"))
+	err = withDeployed(ctx, e, want, doing, checkPromotable, func(ctx context.Context, d deployed) error {
+		if d.members == nil {
+			return unchanged(nil, d.appName, doing, errors.New("it has no standbys"))
 		}
-		r.log(ctx, doing, app.StepLogFields())
-		elected, err := r.members.ForceElection(ctx, to)
+		d.log(ctx, doing, app.StepLogFields())
+		elected, err := d.members.ForceElection(ctx, to)
 		if err != nil {
-			advice := fmt.Sprintf("`homelabops status %s` shows the present roles.", r.appName)
-			return &Failure{Kind: err, App: r.appName, Doing: doing, Cause: err, Advice: advice}
+			advice := fmt.Sprintf("`homelabops status %s` shows the present roles.", d.appName)
+			return &Failure{Kind: err, App: d.appName, Doing: doing, Cause: err, Advice: advice}
 		}
 		result = SwitchoverResult{To: elected.Leader, Loss: elected.Loss}
 		if elected.WasSet {
@@ -71,12 +71,12 @@ func (e *Engine) ForcePromotion(ctx context.Context, want plan.Request, to strin
 
 // successors returns the current leader, and the members that match to and are ready to become the leader. If to names the leader itself, it returns
 // no members and no error.
-func (r *run) successors(ctx context.Context, to string) (leader renderer.Peer, ready []renderer.Peer, err error) {
+func (d deployed) successors(ctx context.Context, to string) (leader renderer.Peer, ready []renderer.Peer, err error) {
 	errNoLeader := errors.New("it has no primary. Only a postgres or etcd App with several replicas has one")
-	if !r.hasPeers() {
+	if !d.hasPeers() {
 		return leader, nil, errNoLeader
 	}
-	leader, others, err := r.members.Leader(ctx)
+	leader, others, err := d.members.Leader(ctx)
 	if err != nil {
 		return leader, nil, err
 	}
@@ -101,7 +101,7 @@ func (r *run) successors(ctx context.Context, to string) (leader renderer.Peer, 
 			ready = append(ready, other.Peer)
 		}
 	}
-	for _, name := range r.seen.Unreachable() {
+	for _, name := range d.seen.Unreachable() {
 		locations = append(locations, name+" on an offline node")
 	}
 

@@ -69,7 +69,7 @@ func (u *undo) withdrawNew(ctx context.Context) error {
 	// No instance serves until the old one runs again, so make new connections wait instead of failing. In a joint rollout, which stops all Apps
 	// together, closePortsAgain has already done that.
 	if u.run != nil && !u.run.group.isJoint() && u.oldStoppedForNew() && u.newMayHaveServed() {
-		u.run.makeClientsWait(ctx, u.newOrStub())
+		holderOf(u.run).makeClientsWait(ctx, u.newOrStub())
 	}
 	if err := u.redirect(ctx); err != nil || !u.newMayHaveServed() {
 		return err

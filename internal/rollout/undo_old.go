@@ -32,7 +32,7 @@ func (u *undo) startOld(ctx context.Context) error {
 
 // startAndAwaitOld starts the old instance, and returns the time at which it became healthy.
 func (u *undo) startAndAwaitOld(ctx context.Context) (time.Time, error) {
-	now, since, err := u.run.startOldVersion(ctx, u.old)
+	now, since, err := starterOf(u.run).startOldVersion(ctx, u.old)
 	if err == nil {
 		u.old = now
 		u.requested.stop = false // the instance no longer counts as stopped by the update
@@ -63,7 +63,7 @@ func (u *undo) restoreData(ctx context.Context) error {
 // before the update, and doesn't start an instance whose program has finished.
 func (u *undo) resumeOld(ctx context.Context) error {
 	var err error
-	u.old, err = u.run.withStableName(ctx, u.rep, u.old)
+	u.old, err = u.rep.old.withStableName(ctx, u.old)
 	if err != nil {
 		return err
 	}
@@ -131,9 +131,9 @@ func (u *undo) reloadPrevious(ctx context.Context) error {
 	binding := previous.Spec.InPlace.Binding
 	sameBinding := binding != "" && binding == rep.want.Spec.InPlace.Binding && binding == rep.Current.Config[app.KeyBinding]
 	if err != nil || !sameBinding {
-		return r.reload(ctx, rep, previousApp, previous)
+		return rep.inPlace.reload(ctx, previousApp, previous)
 	}
-	return r.configureUpstreams(ctx, rep, previousApp, previous, previousUpstreams)
+	return rep.inPlace.configureUpstreams(ctx, previousApp, previous, previousUpstreams)
 }
 
 // configurePrevious restores the instance's previous Incus settings.
@@ -141,5 +141,5 @@ func (u *undo) configurePrevious(ctx context.Context) error {
 	if u.rep.want.Previous == nil {
 		return errNoPrevious
 	}
-	return u.run.configure(ctx, u.rep, u.rep.want.Previous.Rendered(), u.task.Current.Tags.Version)
+	return u.rep.inPlace.configure(ctx, u.rep.want.Previous.Rendered(), u.task.Current.Tags.Version)
 }

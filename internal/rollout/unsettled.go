@@ -39,7 +39,7 @@ func (r *run) checkUnsettled(ctx context.Context) error {
 		_, err := r.checker.Await(ctx, target, minHealthy, timeout, r.Clock.Now().Add(timeout))
 		if err == nil {
 			// Compare its HTTP responses with those recorded in its tags.
-			target.BaselinePages = r.engine.pagesToProbe(r.asPlanned(), rep.Current, recordedPages(rep.Current))
+			target.BaselinePages = r.engine.Pages().pagesToProbe(r.asPlanned(), rep.Current, recordedPages(rep.Current))
 			err = r.checker.AwaitPages(ctx, target)
 		}
 		if err == nil {

@@ -39,7 +39,7 @@ func beginUpgrade(r *run, ctx context.Context) error {
 	rep.want = u.Writer.Want
 	rep.next.App = u.Writer.App
 	rep.volumes = u.Writer.Volumes
-	rep.upgradeSteps = u.Steps(writerRollout{r, rep})
+	maps.Copy(rep.actions, u.Steps(writerRollout{r, rep}))
 	r.group.upgrade = &writerUpgrade{u, rep}
 	return nil
 }
@@ -111,7 +111,7 @@ func (r *run) upgrades() *upgrade.App {
 		return nil
 	}
 	restart := func(ctx context.Context, i *inventory.Instance) (*inventory.Instance, error) {
-		now, _, err := r.startOldVersion(ctx, i)
+		now, _, err := starterOf(r).startOldVersion(ctx, i)
 		return now, err
 	}
 	return &upgrade.App{Cluster: r.members, Upgrader: upgrader, Incus: r.Incus, Site: r.site, RestorePoints: r.pointStore(), Restart: restart}
@@ -172,18 +172,18 @@ func (r *run) planAgain(ctx context.Context) error {
 }
 
 // acceptClients reconfigures the new instance to accept clients. After an interruption, the next apply does this as an in-place update.
-func (r *run) acceptClients(ctx context.Context, rep *replica) error {
-	key := rep.Replica.Key
-	if err := r.router.Point(ctx, rep.next.Seen); err != nil { // the endpoint may still point to a standby
+func (u *inPlaceUpdate) acceptClients(ctx context.Context) error {
+	key := u.rep.Replica.Key
+	if err := u.router.Point(ctx, u.rep.next.Seen); err != nil { // the endpoint may still point to a standby
 		return err
 	}
-	if err := r.reload(ctx, rep, r.want.AppOf(key), r.plan.Rendered[key]); err != nil {
+	if err := u.reload(ctx, u.want.AppOf(key), u.plan.Rendered[key]); err != nil {
 		return err
 	}
-	downtime := r.Clock.Now().Sub(rep.stopped)
-	r.recordDowntime(key, downtime)
-	r.log(ctx, "clients can connect after a downtime of "+retry.Seconds(downtime), app.StepLogFields())
-	return r.configure(ctx, rep, r.plan.Rendered[key], r.want.App.Version)
+	downtime := u.Clock.Now().Sub(u.rep.stopped)
+	u.recordDowntime(key, downtime)
+	u.log(ctx, "clients can connect after a downtime of "+retry.Seconds(downtime), app.StepLogFields())
+	return u.configure(ctx, u.plan.Rendered[key], u.want.App.Version)
 }
 
 func (r *run) finishUpgrade(ctx context.Context) error {
@@ -209,7 +209,7 @@ type writerRollout struct {
 func (w writerRollout) Stopping() { w.rep.stopping(w.run.Clock.Now()) }
 
 func (w writerRollout) Post(idle bool) incus.InstancesPost {
-	post := w.run.post(w.rep)
+	post := w.rep.creation.post()
 	if idle {
 		w.run.containers.ConfigureIdle(w.rep.want.Spec, post.Config)
 	}

@@ -23,34 +23,34 @@ const waitSetupDelay = 250 * time.Millisecond
 
 // makeClientsWait makes new connections to the given instances wait. Call it before the instances stop serving. A failure is only logged: the
 // clients are then refused, and the rollout continues.
-func (r *run) makeClientsWait(ctx context.Context, instances ...*inventory.Instance) {
+func (h holder) makeClientsWait(ctx context.Context, instances ...*inventory.Instance) {
 	requested := false
 	for _, i := range instances {
-		if i == nil || !i.Running() || !container.CanHoldClients(i.Config) || r.want.Rollout.ClientWait == 0 {
+		if i == nil || !i.Running() || !container.CanHoldClients(i.Config) || h.want.Rollout.ClientWait == 0 {
 			continue
 		}
-		wait := launcher.Wait{ID: fmt.Sprint(r.Clock.Now().UnixMilli()), For: r.want.Rollout.ClientWait, Ports: preflight.WaitingPorts(r.want.DesiredState, i)}
+		wait := launcher.Wait{ID: fmt.Sprint(h.Clock.Now().UnixMilli()), For: h.want.Rollout.ClientWait, Ports: preflight.WaitingPorts(h.want.DesiredState, i)}
 		if len(wait.Ports) == 0 {
 			continue
 		}
 
-		if err := r.instances.Tag(ctx, i.Name, i.Description, map[string]string{launcher.WaitKey: wait.Text()}); err != nil {
-			r.log(ctx, "could not make the clients of "+i.Name+" wait", map[string]any{"error": err.Error()})
+		if err := h.instances.Tag(ctx, i.Name, i.Description, map[string]string{launcher.WaitKey: wait.Text()}); err != nil {
+			h.log(ctx, "could not make the clients of "+i.Name+" wait", map[string]any{"error": err.Error()})
 			continue
 		}
 		requested = true
 	}
 
 	if requested {
-		_ = r.Clock.Sleep(ctx, waitSetupDelay) // the next step notices a cancellation
+		_ = h.Clock.Sleep(ctx, waitSetupDelay) // the next step notices a cancellation
 	}
 }
 
 // continuingInstances returns one instance, chosen by pick, for each replica that exists both before and after the rollout. It returns nothing if
 // the App is meant to stay stopped.
-func (r *run) continuingInstances(pick func(*replica) *inventory.Instance) (all []*inventory.Instance) {
-	for _, rep := range r.replicas {
-		if rep.Current != nil && rep.Action != plan.Remove && !r.want.Stopped {
+func (h holder) continuingInstances(pick func(*replica) *inventory.Instance) (all []*inventory.Instance) {
+	for _, rep := range h.replicas {
+		if rep.Current != nil && rep.Action != plan.Remove && !h.want.Stopped {
 			all = append(all, pick(rep))
 		}
 	}

@@ -52,7 +52,7 @@ func (g *group) meteredInstances(ctx context.Context) ([]work.Instance, error) {
 	}
 	return g.runningIn(project, func(r *run, raw incus.Instance) bool {
 		isNew := raw.Config[app.KeyRun] == r.id // this apply has created it
-		return isNew || (!r.plan.Has(plan.Replace) && !slices.ContainsFunc(r.replicas, r.isHeldOut))
+		return isNew || (!r.plan.Has(plan.Replace) && !slices.ContainsFunc(r.replicas, holderOf(r).isHeldOut))
 	}), nil
 }
 

@@ -34,7 +34,7 @@ func (c *forecaster) warnOfGates(ctx context.Context, services []rollout.Planned
 		return
 	}
 
-	pages := c.engine.BaselinePages(ctx, services...)
+	pages := c.engine.Pages().BaselinePages(ctx, services...)
 	var all []gatedService
 	for _, s := range c.facts.change.Services {
 		if s.Removed() || s.StaysStopped() {

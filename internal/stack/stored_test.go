@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -55,6 +56,9 @@ func leavesOfRecord(t *testing.T, text string) []string {
 	return leaves("", document)
 }
 
+// levelField matches the fields that said how a release has read the Compose files. They are of no use any more.
+var levelField = regexp.MustCompile(`^\.summary\.(level|options|strict|restarts)=`)
+
 func TestRecordsOfEarlierReleasesAreReadWhole(t *testing.T) {
 	files, err := filepath.Glob("../provider/testdata/releases/*/containers.json")
 	must(t, err)
@@ -76,7 +80,7 @@ func TestRecordsOfEarlierReleasesAreReadWhole(t *testing.T) {
 			r.Config = storeConfig(r.Config.load())
 			read := leavesOfRecord(t, r.encode())
 			for _, leaf := range leavesOfRecord(t, i.Config[app.KeyArguments]) {
-				if !slices.Contains(read, leaf) {
+				if !slices.Contains(read, leaf) && !levelField.MatchString(leaf) {
 					t.Errorf("%s: the record of %s loses %s", file, i.Name, leaf)
 				}
 			}
