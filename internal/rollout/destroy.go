@@ -18,7 +18,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
 // destruction holds the state of a Destroy call.
@@ -172,12 +171,40 @@ func (d *destruction) undoLeftovers(ctx context.Context) error {
 		return err
 	}
 	for _, key := range d.app.Keys() {
-		u := undo{scope: d.scope, volumeSet: d.volumes.Of(volume.Replica{Key: key})}
-		fate := func(*inventory.Instance) plan.Disposition { return plan.Destroyed }
-		for _, u := range leftoverUndos(u, plan.Plan{}, plan.Removal(key, d.app.Replicas[key]), fate) {
-			if err := u.runRemaining(ctx); err != nil {
+		swaps := leftoverSwaps(plan.Removal(key, d.app.Replicas[key]))
+		for n, w := range swaps {
+			if err := d.undoSwap(ctx, w, n == len(swaps)-1); err != nil {
 				return err
 			}
+		}
+	}
+	return nil
+}
+
+// undoSwap stops the candidate of an interrupted apply, keeps what it has written, and restores the earlier data. The data of an old instance is
+// restored only with the last candidate of its replica.
+func (d *destruction) undoSwap(ctx context.Context, w swap, isLast bool) error {
+	points, task := d.pointStore(), plan.Task{Current: w.old}
+	if w.new != nil {
+		task.Instance = w.new.Name
+	}
+
+	for _, s := range []struct {
+		step     plan.Step
+		isNeeded bool
+		do       func() error
+	}{
+		{plan.HaltNew, w.new != nil, func() error { return w.stopNew(ctx, d.scope, true) }},
+		{plan.KeepData, w.mustSaveFailedData(), func() error { return points.KeepAbandoned(ctx, w.new, w.old, true) }},
+		{plan.RestoreFound, w.old == nil && w.foundDataPoint.Name != "", func() error { return points.RestoreFoundData(ctx, &w.foundDataPoint, w.new, nil) }},
+		{plan.RestoreData, w.oldStoppedForNew() && isLast, func() error { return w.restoreOld(ctx, d.scope, nil) }},
+	} {
+		if !s.isNeeded {
+			continue
+		}
+		d.log(ctx, "roll back: "+s.step.Text(task), s.step.LogFields())
+		if err := s.do(); err != nil {
+			return fmt.Errorf("could not %s: %w", s.step.Failure(task), err)
 		}
 	}
 	return nil

@@ -39,14 +39,8 @@ func undoLeftovers(g *group, ctx context.Context) error {
 
 func (r *run) findLeftovers() {
 	for _, rep := range r.replicas {
-		fate := func(candidate *inventory.Instance) plan.Disposition {
-			if fate := r.fateOfOld(rep, candidate); fate != plan.Waits || !r.group.needs(r) {
-				return fate
-			}
-			return plan.Serves
-		}
 		if rep.Action != plan.Skip {
-			r.leftovers = append(r.leftovers, leftoverUndos(undo{scope: r.scope, run: r, rep: rep, volumeSet: rep.volumes}, r.plan, rep.Task, fate)...)
+			r.leftovers = append(r.leftovers, leftoverUndos(r, rep)...)
 		}
 	}
 }

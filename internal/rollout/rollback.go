@@ -145,10 +145,8 @@ func resumeOld(b *rollback, ctx context.Context) error {
 func (b *rollback) begin(ctx context.Context) {
 	r := b.run
 	for _, rep := range slices.Backward(r.replicas) {
-		u := &undo{
-			scope: r.scope, run: r, rep: rep, task: rep.planned, todo: rep.Steps.Back, volumeSet: rep.volumes, foundDataPoint: rep.found,
-			requested: rep.requested,
-		}
+		u := &undo{run: r, rep: rep, task: rep.planned, todo: rep.Steps.Back, volumeSet: rep.volumes}
+		u.swap = swap{foundDataPoint: rep.found, requested: rep.requested, userDiscards: r.want.Rollout.DiscardsFailedData}
 		switch {
 		case rep.needsRollback():
 			u.isLeftover = rep.Candidate != nil || !rep.Creates()

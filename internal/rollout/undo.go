@@ -6,10 +6,8 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
@@ -19,28 +17,19 @@ import (
 // The old instance is the replica's instance from before the update, and the new instance is the one that was to replace it. The new instance is a
 // "candidate" until it is promoted, that is, put into service. A "leftover" is an instance that an earlier, interrupted apply has left behind.
 
-// undo holds the state of one replica's rollback. It is used by a failed apply, by the apply that cleans up after an interrupted one, and by a
-// destroy. These differ only in how they find the new instance, and in what becomes of the old one.
+// undo holds the state of one replica's rollback. It is used by a failed apply, and by the apply that cleans up after an interrupted one. They differ
+// only in how they find the new instance, and in what becomes of the old one.
 type undo struct {
-	*scope
-	run            *run     // nil in a destroy
-	rep            *replica // nil in a destroy
+	*run
+	swap
+	rep            *replica
 	task           plan.Task
 	oldDisposition plan.Disposition // what becomes of the old instance; plan.Serves returns it to service
 	todo           []plan.Step      // the remaining steps
 	volumeSet      *volume.Set      // the replica's volumes
-	foundDataPoint restore.Point    // if the replica had no old instance, but its volumes had data: the snapshots of that data
 
-	// The instances, as read from Incus.
-	old          *inventory.Instance // nil if the replica had none
-	new          *inventory.Instance // nil if it was never created, or is gone
-	isNewForeign bool                // new is nil, and an instance of another apply or App has its place and must be left alone
-	isLeftover   bool                // the new instance was created by an earlier apply
-
-	// Facts that only this apply knows, because they can't be read from Incus.
-	requested           sentRequests
-	mayHaveClientWrites bool // clients may have written to a new instance of this apply, whose data the rollback discards
-	oldWasDown          bool // the old instance was stopped before the update, and didn't become healthy when the apply started it
+	isNewForeign bool // new is nil, and an instance of another apply or App has its place and must be left alone
+	oldWasDown   bool // the old instance was stopped before the update, and didn't become healthy when the apply started it
 
 	// The results of the steps so far.
 	isRerouted       bool   // traffic was switched from the new instance to another one
@@ -49,17 +38,6 @@ type undo struct {
 	failedDataPoint  string // name of the restore point that saves the data written by the new instance
 	isNewUndeletable bool   // the server refuses to delete the new instance, so it is disabled
 	err              error
-}
-
-// sentRequests records which requests an apply has sent. They may have taken effect even if they failed, and reading the instances doesn't reveal
-// that.
-type sentRequests struct {
-	creation  *instance.Creation // the server may still be creating the new instance
-	start     bool               // the server may have started the new instance without confirming it
-	stop      bool               // the old instance may still be stopping
-	promotion bool               // the App type may have made the new instance the leader of its cluster
-	reload    bool               // the instance may have loaded new files
-	configure bool               // the instance may have new settings
 }
 
 // backActions maps each rollback step to the condition under which it is needed, and to the function that performs it.
@@ -98,9 +76,6 @@ var backActions = map[plan.Step]struct {
 
 func (u *undo) hasNew() bool { return u.new != nil }
 
-// newHasServed reports whether the new instance is or was promoted.
-func (u *undo) newHasServed() bool { return u.new != nil && u.new.HasServed() }
-
 // newMayHaveServed reports whether the new instance may have been promoted. Unlike newHasServed, it is also true for an instance of an earlier
 // apply, whose history is unknown, and for an instance that a user has deleted since its promotion.
 func (u *undo) newMayHaveServed() bool {
@@ -115,14 +90,8 @@ func (u *undo) newMayGetTraffic() bool {
 // newMayLead reports whether the new instance may be the leader of its cluster.
 func (u *undo) newMayLead() bool {
 	mayHaveTakenLead := u.requested.promotion && u.old != nil
-	return u.new != nil && (mayHaveTakenLead || (u.isLeftover && u.run.members.MayLead(u.new)))
+	return u.new != nil && (mayHaveTakenLead || (u.isLeftover && u.members.MayLead(u.new)))
 }
-
-// oldServes reports whether the old instance is running and has not been asked to stop.
-func (u *undo) oldServes() bool { return u.old != nil && u.old.Running() && !u.requested.stop }
-
-// oldStoppedForNew reports whether the old instance was stopped to make way for the new one.
-func (u *undo) oldStoppedForNew() bool { return u.old != nil && (u.old.Suspended || u.requested.stop) }
 
 // runUntilRestart runs the steps that must precede the restart of the old instance: removing the new instance and restoring the data.
 func (u *undo) runUntilRestart(ctx context.Context) error {
@@ -139,9 +108,7 @@ func (u *undo) runRemaining(ctx context.Context) error {
 // runWhile runs steps as long as more returns true. After an error, the next call continues with the step that failed, because repeating earlier
 // steps could stop an old instance that already serves again.
 func (u *undo) runWhile(ctx context.Context, more func() bool) error {
-	if u.run != nil {
-		ctx = u.run.withReplica(ctx, u.rep)
-	}
+	ctx = u.withReplica(ctx, u.rep)
 	for ; more(); u.todo = u.todo[1:] {
 		step := u.todo[0]
 		if !backActions[step].needed(u) {
@@ -155,32 +122,26 @@ func (u *undo) runWhile(ctx context.Context, more func() bool) error {
 	return nil
 }
 
-// leftoverUndos returns the rollbacks that clean up after interrupted applies on one replica: a copy of template for each leftover candidate. Only
-// the last rollback touches the old instance, and none does if this apply reuses another candidate. dispositionOf decides what becomes of the old
-// instance.
-func leftoverUndos(template undo, p plan.Plan, t plan.Task, dispositionOf func(candidate *inventory.Instance) plan.Disposition) []*undo {
-	// t.Discard has the leftover instances to delete, t.Candidate the leftover that this apply reuses, and t.Current the old instance. The old instance
-	// is suspended if an update has stopped it and freed its volumes and addresses.
-	candidates := slices.DeleteFunc(slices.Clone(t.Discard), func(candidate *inventory.Instance) bool { return candidate.Tags.Phase != app.Candidate })
-	if len(candidates) == 0 && t.Current != nil && t.Current.Suspended && t.Candidate == nil {
-		candidates = append(candidates, nil) // the candidate is gone, but the suspended old instance still needs its rollback
-	}
+// leftoverUndos returns the rollbacks that clean up after interrupted applies on one replica. Only the last one touches the old instance, and none
+// does if this apply reuses another candidate.
+func leftoverUndos(r *run, rep *replica) (all []*undo) {
+	swaps := leftoverSwaps(rep.Task)
+	for n, w := range swaps {
+		w.userDiscards = r.want.Rollout.DiscardsFailedData
+		u := &undo{run: r, swap: w, rep: rep, volumeSet: rep.volumes, task: plan.Task{Current: w.old, Instance: rep.Instance}}
+		if w.new != nil {
+			u.task.Instance = w.new.Name
+		}
 
-	var all []*undo
-	for n, candidate := range candidates {
-		one := template
-		one.old = t.Current
-		one.new = candidate
-		one.isLeftover = true
-		one.oldDisposition = dispositionOf(candidate)
-		one.task, one.todo = plan.Task{Current: t.Current, Instance: t.Instance}, p.UndoSteps(t.Current, one.oldDisposition)
-		if candidate != nil {
-			one.task.Instance, one.foundDataPoint.Name = candidate.Name, candidate.Config[app.KeyFound]
+		u.oldDisposition = r.fateOfOld(rep, w.new)
+		if u.oldDisposition == plan.Waits && r.group.needs(r) {
+			u.oldDisposition = plan.Serves
 		}
-		if t.Candidate != nil || n < len(candidates)-1 {
-			one.todo = slices.DeleteFunc(one.todo, plan.Step.IsOld) // drop the steps that act on the old instance
+		u.todo = r.plan.UndoSteps(w.old, u.oldDisposition)
+		if rep.Candidate != nil || n < len(swaps)-1 {
+			u.todo = slices.DeleteFunc(u.todo, plan.Step.IsOld)
 		}
-		all = append(all, &one)
+		all = append(all, u)
 	}
 	return all
 }

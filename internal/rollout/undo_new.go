@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -12,13 +11,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // This file has the steps of a replica's rollback that act on the new instance: moving traffic away from it, stopping it, saving its data and
 // deleting it. backActions in undo.go decides when each step is needed.
 //
-// u.new and u.old are the replica's new and old instance, and either may be nil. u.run and u.rep are nil in a destroy. A "leftover" is a new instance
+// u.new and u.old are the replica's new and old instance, and either may be nil. A "leftover" is a new instance
 // from an earlier, interrupted apply. u.router switches the App's published ports, its endpoint (its stable address) and its dependent Apps.
 //
 // "Failed data" is what the new version has written, and the rollback discards. "Found data" is what was already in the volumes when a replica without
@@ -33,7 +31,7 @@ func (u *undo) demote(ctx context.Context) error {
 			return err
 		}
 		u.router.KeepAnnounced(u.new)
-		if err := u.instances.Demote(ctx, u.new, u.run.site.Boot.CanAutorestart); err != nil {
+		if err := u.instances.Demote(ctx, u.new, u.site.Boot.CanAutorestart); err != nil {
 			return err
 		}
 	}
@@ -44,7 +42,7 @@ func (u *undo) demote(ctx context.Context) error {
 
 // handBack transfers the cluster's leader role away from the new instance.
 func (u *undo) handBack(ctx context.Context) error {
-	return u.run.members.HandOver(ctx, u.new.Tags.Replica, u.new.Name)
+	return u.members.HandOver(ctx, u.new.Tags.Replica, u.new.Name)
 }
 
 // newOrStub returns the new instance. If a user has deleted it, newOrStub returns a stub that has only its name.
@@ -68,7 +66,7 @@ func (u *undo) routeBack(ctx context.Context) error {
 func (u *undo) withdrawNew(ctx context.Context) error {
 	// No instance serves until the old one runs again, so make new connections wait instead of failing. In a joint rollout, which stops all Apps
 	// together, closePortsAgain has already done that.
-	if u.run != nil && !u.run.group.isJoint() && u.oldStoppedForNew() && u.newMayHaveServed() {
+	if !u.group.isJoint() && u.oldStoppedForNew() && u.newMayHaveServed() {
 		holderOf(u.run).makeClientsWait(ctx, u.newOrStub())
 	}
 	if err := u.redirect(ctx); err != nil || !u.newMayHaveServed() {
@@ -87,7 +85,7 @@ func (u *undo) redirect(ctx context.Context) error {
 	switch {
 	case u.oldServes() && !u.newMayHaveServed(), // the traffic has never left the old instance
 		u.oldStoppedForNew(), // routeToOld switches the traffic once the old instance runs again
-		u.run.createsApp():   // no instance will remain
+		u.createsApp():       // no instance will remain
 		return nil
 	case !u.oldServes():
 		isRouted, err := u.router.RoutesTo(ctx, u.newOrStub())
@@ -127,57 +125,18 @@ func (u *undo) drainNew(ctx context.Context) error { return u.router.Drain(ctx, 
 
 // removeMember removes the new instance from its cluster. It runs after drainNew, because an instance can't serve once it has left.
 func (u *undo) removeMember(ctx context.Context) error {
-	return u.run.members.Leave(ctx, u.new.Tags.Replica, u.new)
+	return u.members.Leave(ctx, u.new.Tags.Replica, u.new)
 }
 
-// haltNew stops the new instance. It kills the instance, unless its writes still matter and so need a clean shutdown. They matter in two cases:
-//
-//   - Clients may have written data that the rollback discards (mayHaveClientWrites), which saveFailedData can keep as a restore point.
-//   - The instance has served beside the old one in an App that continues to exist, so no data is restored and its writes stay in use.
-func (u *undo) haltNew(ctx context.Context) error {
-	writesRemain := u.newHasServed() && !u.oldStoppedForNew() && (u.run == nil || !u.run.createsApp())
-	if u.new.Running() && (u.mayHaveClientWrites || writesRemain) {
-		return u.instances.Stop(ctx, u.new.Name, u.new.VM)
-	}
-	return retry.WhileBusy(ctx, u.Clock, u.Clock.Now().Add(retry.DeleteTimeout), func() error { return u.instances.Kill(ctx, u.new.Name) })
-}
-
-// discardsData reports whether the rollback returns volumes to a restore point: either to the existing data on which a replica's first instance
-// started, or to the data of an old instance that was stopped for the update.
-func (u *undo) discardsData() bool {
-	return (u.old == nil && u.foundDataPoint.Name != "") || (u.oldStoppedForNew() && len(u.old.Mounts) > 0)
-}
-
-// mustSaveFailedData reports whether the data that the rollback discards must first be saved as a restore point. That is the case if the new instance may
-// have run on the data, unless the user has set keep_failed_data = false, or the instance ran on copies that are kept anyway.
-func (u *undo) mustSaveFailedData() bool {
-	if u.new == nil || !u.discardsData() {
-		return false
-	}
-
-	failed := restore.FailedRun{
-		HasRun:       u.isLeftover || u.mayHaveClientWrites,
-		UserDiscards: u.run != nil && u.run.want.Rollout.DiscardsFailedData,
-		OnOtherNode:  runsOnCopiedVolumes(u.new, u.old),
-	}
-	return restore.DecideFailedData(failed) == restore.SaveFailedData
-}
-
-// runsOnCopiedVolumes reports whether a service's new instance runs on another node than the old one, with copies of its local volumes. The stack keeps those
-// copies whole, so they need no restore point.
-func runsOnCopiedVolumes(next, old *inventory.Instance) bool {
-	isLocal := func(m inventory.Mount) bool { return m.Local }
-	moved := old != nil && old.Node != next.Node && next.Config[app.KeyStack] != ""
-	return moved && slices.ContainsFunc(slices.Collect(maps.Values(old.Mounts)), isLocal)
-}
+func (u *undo) haltNew(ctx context.Context) error { return u.stopNew(ctx, u.scope, !u.createsApp()) }
 
 // saveFailedData saves the data that clients may have written to the new instance as a restore point.
 func (u *undo) saveFailedData(ctx context.Context) error {
 	if u.isLeftover {
-		return u.pointStore().KeepAbandoned(ctx, u.new, u.old, u.oldDisposition == plan.Destroyed)
+		return u.pointStore().KeepAbandoned(ctx, u.new, u.old, false)
 	}
 
-	points := u.run.pointStore()
+	points := u.pointStore()
 	p := points.AfterFailure(restore.Point{Owner: u.appName}, restore.Failing{Change: plannedAppOf(u.run), Instance: u.new, Volumes: u.volumeSet})
 	if u.old == nil { // save only the volumes that existed before, because a failed creation deletes the others
 		p.Volumes = u.foundDataPoint.Volumes
@@ -193,7 +152,7 @@ func (u *undo) saveFailedData(ctx context.Context) error {
 // restoreFoundData restores the data that was already in a new replica's volumes, unless the replica has received traffic in this apply. It must run
 // before the instance is deleted: if this apply is interrupted, the next one finds the snapshot's name in the instance's tags.
 func (u *undo) restoreFoundData(ctx context.Context) error {
-	if u.rep == nil || u.rep.found.Name == "" { // this apply has taken no snapshots, so they are from an earlier one
+	if u.rep.found.Name == "" { // this apply has taken no snapshots, so they are from an earlier one
 		return u.pointStore().RestoreFoundData(ctx, &u.foundDataPoint, u.new, nil)
 	}
 
@@ -254,7 +213,7 @@ func (u *undo) discardNew(ctx context.Context) error {
 	disabled := *u.new
 	u.new = &disabled
 	err := u.instances.Disable(ctx, disabled.Name)
-	if err == nil && u.run.plan.StableNames && disabled.Name == u.rep.Instance { // the old instance needs this name
+	if err == nil && u.plan.StableNames && disabled.Name == u.rep.Instance { // the old instance needs this name
 		aside := app.WithGeneration(disabled.Name, disabled.Tags.Generation)
 		disabled.Name, err = u.instances.Rename(ctx, disabled.Name, aside, nil)
 	}

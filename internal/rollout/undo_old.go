@@ -47,16 +47,11 @@ func (u *undo) announceOld(ctx context.Context) error {
 	return u.router.Add(ctx, u.old)
 }
 
-// restoreData restores the volumes of an old instance that was stopped to make way for the new one. If the instance is going to be deleted, a
-// missing snapshot is only a warning.
 func (u *undo) restoreData(ctx context.Context) error {
-	if err := u.instances.Stop(ctx, u.old.Name, u.old.VM); err != nil {
-		return fmt.Errorf("could not stop %s: %w", u.old.Name, err)
+	if u.oldDisposition == plan.Removed {
+		return u.restoreOld(ctx, u.scope, nil)
 	}
-	if u.oldDisposition >= plan.Removed { // its replica is being removed, or its App destroyed
-		return u.pointStore().RestoreOldData(ctx, u.old, nil) // without a volume set, a missing snapshot is only a warning
-	}
-	return u.pointStore().RestoreOldData(ctx, u.old, u.volumeSet)
+	return u.restoreOld(ctx, u.scope, u.volumeSet)
 }
 
 // resumeOld gives the old instance its name, addresses and devices back, and starts it. It skips the health gate if the instance was already stopped
@@ -71,7 +66,7 @@ func (u *undo) resumeOld(ctx context.Context) error {
 		return fmt.Errorf("could not restore its devices: %w", err)
 	}
 
-	if programHasFinished := u.run.want.Ended; programHasFinished {
+	if programHasFinished := u.want.Ended; programHasFinished {
 		u.old.State = inventory.Stopped
 		u.isOldResumed = true
 		return nil

@@ -18,30 +18,28 @@ func TestWhenARollbackKeepsTheDataThatItDiscards(t *testing.T) {
 		candidate = &inventory.Instance{Node: "m1", Config: map[string]string{app.KeyStack: "shop"}}
 		moved     = &inventory.Instance{Node: "m2", Config: candidate.Config}
 		found     = restore.Point{Name: "web-found-1"}
-		discards  = &run{}
 	)
-	discards.want.Rollout.DiscardsFailedData = true
 	for _, c := range []struct {
 		what string
-		undo undo
+		swap swap
 		kept bool
 	}{
-		{"clients may have written", undo{run: &run{}, old: waiting, new: candidate, mayHaveClientWrites: true}, true},
-		{"while the old instance is still stopping", undo{old: stopping, new: candidate, mayHaveClientWrites: true, requested: sentRequests{stop: true}}, true},
-		{"an interrupted apply has left the instance", undo{old: waiting, new: candidate, isLeftover: true}, true},
-		{"a first instance has found data", undo{new: candidate, foundDataPoint: found, isLeftover: true}, true},
-		{"an App has moved", undo{old: waiting, new: &inventory.Instance{Node: "m2"}, mayHaveClientWrites: true}, true},
-		{"a service has moved, on a shared pool", undo{old: shared, new: moved, mayHaveClientWrites: true}, true},
+		{"clients may have written", swap{old: waiting, new: candidate, mayHaveClientWrites: true}, true},
+		{"while the old instance is still stopping", swap{old: stopping, new: candidate, mayHaveClientWrites: true, requested: sentRequests{stop: true}}, true},
+		{"an interrupted apply has left the instance", swap{old: waiting, new: candidate, isLeftover: true}, true},
+		{"a first instance has found data", swap{new: candidate, foundDataPoint: found, isLeftover: true}, true},
+		{"an App has moved", swap{old: waiting, new: &inventory.Instance{Node: "m2"}, mayHaveClientWrites: true}, true},
+		{"a service has moved, on a shared pool", swap{old: shared, new: moved, mayHaveClientWrites: true}, true},
 
-		{"no client can have written", undo{old: waiting, new: candidate}, false},
-		{"the user wants it discarded", undo{run: discards, old: waiting, new: candidate, mayHaveClientWrites: true}, false},
-		{"there is no new instance", undo{old: waiting, isLeftover: true}, false},
-		{"the old instance has never stopped", undo{old: stopping, new: candidate, foundDataPoint: found, isLeftover: true}, false},
-		{"there are no volumes", undo{old: &inventory.Instance{Suspended: true}, new: candidate, mayHaveClientWrites: true}, false},
-		{"a first instance has found nothing", undo{new: candidate, isLeftover: true}, false},
-		{"a service has moved, whose stack keeps the copies", undo{old: waiting, new: moved, mayHaveClientWrites: true}, false},
+		{"no client can have written", swap{old: waiting, new: candidate}, false},
+		{"the user wants it discarded", swap{userDiscards: true, old: waiting, new: candidate, mayHaveClientWrites: true}, false},
+		{"there is no new instance", swap{old: waiting, isLeftover: true}, false},
+		{"the old instance has never stopped", swap{old: stopping, new: candidate, foundDataPoint: found, isLeftover: true}, false},
+		{"there are no volumes", swap{old: &inventory.Instance{Suspended: true}, new: candidate, mayHaveClientWrites: true}, false},
+		{"a first instance has found nothing", swap{new: candidate, isLeftover: true}, false},
+		{"a service has moved, whose stack keeps the copies", swap{old: waiting, new: moved, mayHaveClientWrites: true}, false},
 	} {
-		if got := c.undo.mustSaveFailedData(); got != c.kept {
+		if got := c.swap.mustSaveFailedData(); got != c.kept {
 			t.Errorf("%s: the data is kept: %t", c.what, got)
 		}
 	}

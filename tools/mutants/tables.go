@@ -93,7 +93,7 @@ var tables = []table{
 	// What a rollback does.
 	{
 		path:  "internal/rollout/undo_test.go",
-		rules: []string{"undo_new.go discardsData mustSaveFailedData runsOnCopiedVolumes", "undo.go oldStoppedForNew", "strategy.go"},
+		rules: []string{"swap.go discardsData mustSaveFailedData runsOnCopiedVolumes oldStoppedForNew", "strategy.go"},
 	},
 	{
 		path:  "internal/rollout/commit_test.go",

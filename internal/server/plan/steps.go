@@ -184,14 +184,13 @@ type Disposition int
 
 // The dispositions. Each one needs fewer rollback steps than the one before it.
 const (
-	Serves    Disposition = iota // the rollback returns the instance to service
-	Waits                        // a later step of the same apply starts or replaces the instance
-	Removed                      // the same apply removes the replica
-	Destroyed                    // the App is being destroyed, so only the data matters
+	Serves  Disposition = iota // the rollback returns the instance to service
+	Waits                      // a later step of the same apply starts or replaces the instance
+	Removed                    // the same apply removes the replica
 )
 
 // UndoSteps returns the steps that roll back a replica after an interrupted apply. old is the replica's active instance, or nil. The interrupted
-// apply may have used a different strategy than p, so the state of old takes precedence over p. A destroy uses the zero Plan.
+// apply may have used a different strategy than p, so the state of old takes precedence over p.
 func (p Plan) UndoSteps(old *inventory.Instance, disposition Disposition) []Step {
 	steps := p.replacementSteps()
 	switch {
