@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/guest/agent/monitor"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/diagnose"
 )
 
 // status is the output of `homelabops status`.
@@ -46,7 +47,7 @@ func statusCommand(s *serverOptions) *cobra.Command {
 		}
 
 		var overview status
-		overview.Overview, err = monitor.Inspect(ctx, on.Client, on.Engine.Redundancy(), on.Engine.Leases.Project, only...)
+		overview.Overview, err = monitor.Inspect(ctx, on.Client, diagnose.On(on.Engine).Redundancy(), on.Engine.Leases.Project, only...)
 		if err != nil {
 			return err
 		}
@@ -64,7 +65,7 @@ func statusCommand(s *serverOptions) *cobra.Command {
 // audit returns the known weaknesses of the chosen workloads, such as a software release that can lose data.
 func (s server) audit(ctx context.Context, chosen replicas) (problems []string) {
 	for _, r := range chosen.onePerApp() {
-		for _, w := range s.Engine.Audit(ctx, r.app) {
+		for _, w := range diagnose.On(s.Engine).Audit(ctx, r.app) {
 			problems = append(problems, r.workloadName()+": "+strings.TrimSuffix(w.Text, "."))
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation/sandbox"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/firewall"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
@@ -230,13 +231,13 @@ func (o *operation) runPhases(ctx context.Context, phases []phase) error {
 
 // restoreRules restores the workload's firewall rules if the server has lost them. A failure is only a warning.
 func restoreRules(ctx context.Context, o *operation) error {
-	o.Warnings.Add(o.engine.RestoreRules(ctx, o.owner())...)
+	o.Warnings.Add(firewall.On(o.engine).RestoreRules(ctx, o.owner())...)
 	return nil
 }
 
 // restoreIsolation is like restoreRules, but restores only the rules that isolate the stack's bridges.
 func restoreIsolation(ctx context.Context, o *operation) error {
-	o.Warnings.Add(o.engine.RestoreIsolation(ctx, o.owner())...)
+	o.Warnings.Add(firewall.On(o.engine).RestoreIsolation(ctx, o.owner())...)
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation/recovery"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retained"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
@@ -45,13 +46,13 @@ func (removal Removal) lockOwner(ctx context.Context, e *rollout.Engine) (*rollo
 	return e.LockOwner(ctx, removal.Owner)
 }
 
+func (removal Removal) passesDataOn() bool {
+	return removal.Successor != nil && removal.Successor.GetsData
+}
+
 // Destroy deletes the Apps in reverse start order, then the temporary objects, and finally the network of a stack. Volumes with data are kept. If
 // Destroy fails, it can be called again. Errors contain a *rollout.Failure.
 func Destroy(ctx context.Context, e *rollout.Engine, removal Removal) (warnings app.Warnings, err error) {
-	e = new(*e) // a copy, so that the caller's engine is not changed
-	// HasHeir means that the successor takes over the volumes.
-	e.HasHeir = removal.Successor != nil && removal.Successor.GetsData
-
 	if !removal.isStack() && !removal.HasTemporaries { // the lock that Engine.Destroy takes for each App is enough
 		return destroyApps(ctx, e, removal)
 	}
@@ -110,15 +111,19 @@ func destroyApps(ctx context.Context, e *rollout.Engine, removal Removal) (warni
 	if err != nil {
 		return nil, err
 	}
-	if e.HasHeir && w.IsStack { // the successor takes over the volumes
+	if removal.passesDataOn() && w.IsStack {
 		if err := deploy.RecordNames(ctx, e, w, removal.DockerVolumes); err != nil {
 			return nil, failureBeforeChange(removal.Owner, "prepare its replacement", err)
 		}
 	}
 
 	warnings = append(warnings, recordBeforeDestroy(ctx, e, w)...)
+	destroy := e.Destroy
+	if removal.passesDataOn() {
+		destroy = e.DestroyForSuccessor
+	}
 	for _, a := range slices.Backward(removal.Apps) {
-		result, err := e.Destroy(ctx, a.Name, a)
+		result, err := destroy(ctx, a.Name, a)
 		warnings = append(warnings, result.Warnings...)
 		if err != nil {
 			return warnings, err
@@ -147,7 +152,7 @@ func cleanUpAfterDestroy(ctx context.Context, e *rollout.Engine, removal Removal
 		return moveWarnings, err
 	}
 	keptVolumeWarnings, err := deploy.Disconnect(ctx, e, *removal.Network, pools)
-	if e.HasHeir { // the successor takes over the data, so there is no need to warn that it is left behind
+	if removal.passesDataOn() { // no data is left behind
 		return moveWarnings, err
 	}
 	return slices.Concat(moveWarnings, keptVolumeWarnings, keptFolderWarnings(ctx, e, removal.Owner)), err
@@ -155,7 +160,7 @@ func cleanUpAfterDestroy(ctx context.Context, e *rollout.Engine, removal Removal
 
 // keptFolderWarnings returns a warning for each folder in shared storage that outlives the stack.
 func keptFolderWarnings(ctx context.Context, e *rollout.Engine, stack string) (warnings app.Warnings) {
-	history, _ := e.ReadOutsideHistory(ctx, rollout.Workload{Name: stack, IsStack: true}) // recordBeforeDestroy has already reported such an error
+	history, _ := retained.On(e).ReadOutsideHistory(ctx, retained.Workload{Name: stack, IsStack: true}) // recordBeforeDestroy has already reported such an error
 	for _, folder := range history.SharedPaths() {
 		warnings.Addf(volume.Kept, "the folder %s in shared storage was kept with its data. A new stack of this name will use it again. "+
 			"If you delete it, that stack needs start_empty for the volume.", folder)

@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retained"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
@@ -46,14 +47,14 @@ func recordInterruptedBuilds(ctx context.Context, o *operation) error {
 		if len(w.Apps) == 0 {
 			return nil
 		}
-		return o.engine.RecordBuilds(ctx, w, mayOmitServices)
+		return retained.On(o.engine).RecordBuilds(ctx, w, mayOmitServices)
 	})
 	return failureBeforeChange(o.owner(), "record which version has run on its data", err)
 }
 
 // workload describes the stack or App of this apply, leaving the field Apps empty. images maps App names to image names, and may be nil.
-func (o *operation) workload(images map[string]string) rollout.Workload {
-	w := rollout.Workload{Name: o.owner(), IsStack: o.Stack != nil, ImageOf: func(i *inventory.Instance) string { return images[i.Tags.App] }}
+func (o *operation) workload(images map[string]string) retained.Workload {
+	w := retained.Workload{Name: o.owner(), IsStack: o.Stack != nil, ImageOf: func(i *inventory.Instance) string { return images[i.Tags.App] }}
 	w.SharesNetwork = w.IsStack && o.Stack.Deployment.Layout.IsShared(w.Name)
 	return w
 }
@@ -125,7 +126,7 @@ func recordBuilds(ctx context.Context, o *operation) error {
 	}
 
 	hasAllServices := o.Committed
-	err := retry.WhileTemporary(ctx, o.engine.Clock, func() error { return o.engine.RecordBuilds(ctx, w, hasAllServices) })
+	err := retry.WhileTemporary(ctx, o.engine.Clock, func() error { return retained.On(o.engine).RecordBuilds(ctx, w, hasAllServices) })
 	if err != nil && o.Committed {
 		o.Warnings.Add(historyWarning(err))
 	}
@@ -133,16 +134,16 @@ func recordBuilds(ctx context.Context, o *operation) error {
 }
 
 // readWorkload reads the current state of the workload's Apps from the server.
-func (removal Removal) readWorkload(ctx context.Context, e *rollout.Engine) rollout.Workload {
+func (removal Removal) readWorkload(ctx context.Context, e *rollout.Engine) retained.Workload {
 	apps, _ := observeAll(ctx, e, removal.appNames()) // if an App can't be read, destroying it fails with the same error
 
-	return rollout.Workload{Name: removal.Owner, IsStack: removal.isStack(), Apps: apps, SharesNetwork: removal.SharesNetwork, ImageOf: removal.ImageOf}
+	return retained.Workload{Name: removal.Owner, IsStack: removal.isStack(), Apps: apps, SharesNetwork: removal.SharesNetwork, ImageOf: removal.ImageOf}
 }
 
 // recordBeforeDestroy adds the current builds to the history. The history may lack them if an earlier release of the provider created the data, or if an
 // apply was killed.
-func recordBeforeDestroy(ctx context.Context, e *rollout.Engine, w rollout.Workload) app.Warnings {
-	if err := retry.WhileTemporary(ctx, e.Clock, func() error { return e.RecordBuilds(ctx, w, mayOmitServices) }); err != nil {
+func recordBeforeDestroy(ctx context.Context, e *rollout.Engine, w retained.Workload) app.Warnings {
+	if err := retry.WhileTemporary(ctx, e.Clock, func() error { return retained.On(e).RecordBuilds(ctx, w, mayOmitServices) }); err != nil {
 		return app.Warnings{historyWarning(err)}
 	}
 	return nil

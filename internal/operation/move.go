@@ -55,9 +55,7 @@ func moveReplicas(ctx context.Context, o *operation) error {
 		return nil
 	}
 
-	e := *o.engine
-	e.Names = o.links // the links (helper containers on each node) answer the DNS queries for the replicas
-	results, err := e.Roll(ctx, movers, rollout.Hooks{})
+	results, err := o.engine.Roll(ctx, movers, rollout.Hooks{Names: o.links}) // the links answer the DNS queries for the replicas
 	o.addRolloutWarnings(results)
 	// Unless the move was rolled back, the main rollout starts from the new nodes of these services.
 	if err == nil || !errors.Is(err, rollout.ErrRolledBack) {

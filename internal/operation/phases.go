@@ -7,6 +7,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation/recovery"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
@@ -117,15 +118,16 @@ func importData(ctx context.Context, o *operation) error {
 
 // rollOut creates, updates or replaces the instances, and runs the phases that belong inside the rollout.
 func rollOut(ctx context.Context, o *operation) (err error) {
-	e := *o.engine
+	var names traffic.Names
 	wants := o.requests()
 	if o.Stack != nil {
-		e.Names = o.links             // the links answer the DNS queries for the replicas
+		names = o.links               // the links answer the DNS queries for the replicas
 		wants = o.deployment.Services // unlike o.requests(), these have the addresses that connectNetwork has assigned
 	}
 
 	// The hooks run further phases: while the old version still serves, after it has stopped, and after the snapshots for a rollback have been saved.
-	o.Results, err = e.Roll(ctx, wants, rollout.Hooks{
+	o.Results, err = o.engine.Roll(ctx, wants, rollout.Hooks{
+		Names: names,
 		Prepared: func(ctx context.Context, rehearsal []plan.Request) error {
 			o.toRehearse = rehearsal
 			return o.runPhases(ctx, whenPrepared)

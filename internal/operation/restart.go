@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
@@ -41,16 +42,17 @@ func RestartServices(ctx context.Context, e *rollout.Engine, stack network.Netwo
 
 	// In a service with rolling updates, a replica is taken out of the service's DNS name while it restarts. The stack's links (helper containers on
 	// each node) answer for that name.
+	var dnsNames traffic.Names
 	if hasRollingService := slices.ContainsFunc(wants, plan.Request.StartsFirst); hasRollingService {
 		links := &deploy.Links{Engine: e, Network: stack}
 		if err := links.Load(ctx); err != nil {
 			return result, failureBeforeChange(stack.Owner, "read its links", err)
 		}
-		e.Names = links
+		dnsNames = links
 	}
 
 	for _, want := range wants {
-		restarted, err := e.Restart(ctx, want)
+		restarted, err := e.Restart(ctx, want, dnsNames)
 		if f, isFailure := errors.AsType[*rollout.Failure](err); isFailure {
 			f.App = stack.Owner
 			addRestartedToFailure(f, result.Instances)

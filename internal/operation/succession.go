@@ -8,6 +8,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retained"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
@@ -26,25 +27,25 @@ type Successor struct {
 
 // prefetchForSuccessor downloads the successor's images, and keeps them together with the images that run now. This must happen before the destroy,
 // because the workload may be the DNS server that Incus needs to reach a registry.
-func prefetchForSuccessor(ctx context.Context, e *rollout.Engine, w rollout.Workload, next Successor) error {
-	e, err := e.WithKeptImages(ctx, w)
+func prefetchForSuccessor(ctx context.Context, e *rollout.Engine, w retained.Workload, next Successor) error {
+	e, err := retained.On(e).WithKeptImages(ctx, w)
 	if err != nil {
 		return err
 	}
-	running, err := e.RunningImages(ctx, w)
+	running, err := retained.On(e).RunningImages(ctx, w)
 	if err != nil {
 		return err
 	}
-	needed, err := e.FetchImages(ctx, next.Images)
+	needed, err := retained.On(e).FetchImages(ctx, next.Images)
 	if err != nil {
 		return err
 	}
-	return e.KeepImages(ctx, rollout.Workload{Name: next.Name, IsStack: w.IsStack}, slices.Concat(needed, running))
+	return retained.On(e).KeepImages(ctx, retained.Workload{Name: next.Name, IsStack: w.IsStack}, slices.Concat(needed, running))
 }
 
 // keepImages keeps the images that a successor needs, and the images that last ran on the workload's data. A failure with the successor's images is an
 // error, which prevents the destroy. Any other failure is only a warning.
-func keepImages(ctx context.Context, e *rollout.Engine, w rollout.Workload, next *Successor) (app.Warnings, error) {
+func keepImages(ctx context.Context, e *rollout.Engine, w retained.Workload, next *Successor) (app.Warnings, error) {
 	if next != nil {
 		if err := prefetchForSuccessor(ctx, e, w, *next); err != nil {
 			return nil, &rollout.Failure{
@@ -65,16 +66,16 @@ func keepImages(ctx context.Context, e *rollout.Engine, w rollout.Workload, next
 }
 
 // keepImagesForData keeps the running images if the workload leaves data behind. The warning tells the user how to delete the images.
-func keepImagesForData(ctx context.Context, e *rollout.Engine, w rollout.Workload) (warnings app.Warnings, err error) {
-	running, err := e.RunningImages(ctx, w)
+func keepImagesForData(ctx context.Context, e *rollout.Engine, w retained.Workload) (warnings app.Warnings, err error) {
+	running, err := retained.On(e).RunningImages(ctx, w)
 	if err != nil || len(running) == 0 {
 		return nil, err
 	}
-	hasData, err := e.RetainsData(ctx, w)
+	hasData, err := retained.On(e).RetainsData(ctx, w)
 	if err != nil || !hasData {
 		return nil, err
 	}
-	if err := e.KeepImages(ctx, w, running); err != nil {
+	if err := retained.On(e).KeepImages(ctx, w, running); err != nil {
 		return nil, err
 	}
 
@@ -96,7 +97,7 @@ func useKeptImages(ctx context.Context, o *operation) (err error) {
 	}
 
 	err = retry.WhileTemporary(ctx, o.engine.Clock, func() (err error) {
-		o.engine, err = o.engine.WithKeptImages(ctx, o.workload(nil))
+		o.engine, err = retained.On(o.engine).WithKeptImages(ctx, o.workload(nil))
 		return err
 	})
 	o.recoveryJob.Engine = o.engine // the restore of a backup must use the new engine too
@@ -105,7 +106,7 @@ func useKeptImages(ctx context.Context, o *operation) (err error) {
 
 // releaseImages deletes the aliases that have protected the kept images, now that the workload exists again.
 func releaseImages(ctx context.Context, o *operation) error {
-	if err := o.engine.ReleaseImages(ctx, o.workload(nil)); err != nil {
+	if err := retained.On(o.engine).ReleaseImages(ctx, o.workload(nil)); err != nil {
 		o.Warnings.Addf("Cleanup incomplete", "could not delete the aliases that have kept its images: %s.", err)
 	}
 	return nil
@@ -113,7 +114,7 @@ func releaseImages(ctx context.Context, o *operation) error {
 
 // Rename gives a workload that is about to be created the data that it had under its previous name. It holds the locks of both names, and reports
 // whether it has taken over any such data completely. Errors contain a *rollout.Failure.
-func Rename(ctx context.Context, e *rollout.Engine, r rollout.Renaming) (renamed bool, err error) {
+func Rename(ctx context.Context, e *rollout.Engine, r retained.Renaming) (renamed bool, err error) {
 	for _, name := range slices.Sorted(slices.Values([]string{r.From, r.To})) { // always lock in the same order
 		var release func()
 		e, ctx, release, err = e.LockOwner(ctx, name)
@@ -123,7 +124,7 @@ func Rename(ctx context.Context, e *rollout.Engine, r rollout.Renaming) (renamed
 		defer release()
 	}
 
-	renamed, err = e.Rename(ctx, r)
+	renamed, err = retained.On(e).Rename(ctx, r)
 	doing := "take over the data of " + r.From
 	if failedHalfway := err != nil && renamed; !failedHalfway {
 		return renamed, failureBeforeChange(r.To, doing, err)

@@ -35,23 +35,23 @@ func grantAccess(ctx context.Context, r *run) error {
 	if err != nil || !r.plan.Has(plan.Update, plan.Start) { // admitNew admits the new instances
 		return err
 	}
-	return r.engine.updateUpstreamFilters(ctx, r.seen.Project, upstreams, r.want.App)
+	return r.updateUpstreamFilters(ctx, r.seen.Project, upstreams, r.want.App)
 }
 
 // revokeAccess lets the App's former upstreams and the named ones admit only those of its instances that exist and use them. before is the App as it
 // was before the change. A failure is only a warning.
-func (e *Engine) revokeAccess(ctx context.Context, before inventory.App, named []string, warn func(title, format string, args ...any)) {
+func (s *scope) revokeAccess(ctx context.Context, before inventory.App, named []string) {
 	if i := before.First(); i != nil && app.StackOf(i.Config) != "" { // the upstreams of a service only set the start order
 		return
 	}
 	upstreams := slices.Concat(named, formerUpstreams(before))
 
 	// Without a network and without current upstreams, Admit only narrows and removes rules.
-	if err := network.Admit(ctx, e.Incus, before.Project, e.reader().Project(), before.Name, "", nil, upstreams); err != nil {
-		warn("Cleanup incomplete", "could not update the firewall of a stack, which may still admit this App's network: %s.", err)
+	if err := network.Admit(ctx, s.Incus, before.Project, s.engine.Project(), before.Name, "", nil, upstreams); err != nil {
+		s.warn("Cleanup incomplete", "could not update the firewall of a stack, which may still admit this App's network: %s.", err)
 	}
-	if err := e.updateUpstreamFilters(ctx, before.Project, upstreams, renderer.App{}); err != nil {
-		warn("Cleanup incomplete", "an upstream may still admit the addresses of deleted instances: %s.", err)
+	if err := s.updateUpstreamFilters(ctx, before.Project, upstreams, renderer.App{}); err != nil {
+		s.warn("Cleanup incomplete", "an upstream may still admit the addresses of deleted instances: %s.", err)
 	}
 }
 
@@ -64,5 +64,5 @@ func formerUpstreams(before inventory.App) (names []string) {
 
 // LockNetworks calls write while holding the lock that keeps other applies from changing the project's networks. It implements network.Lock.
 func (e *Engine) LockNetworks(ctx context.Context, write func(context.Context) error) error {
-	return e.newUpstreams().WithShortLock(ctx, "networks", e.reader().Project(), write)
+	return e.newUpstreams().WithShortLock(ctx, "networks", e.Project(), write)
 }

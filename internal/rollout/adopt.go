@@ -39,16 +39,13 @@ func (e *Engine) ObserveImported(ctx context.Context, want plan.DesiredState, re
 
 // Adopt marks an imported instance as managed by the provider. It does nothing if the instance is already managed or is gone.
 func (e *Engine) Adopt(ctx context.Context, want plan.DesiredState) error {
-	locked, ctx, release, err := e.lock(ctx, want.App.Name)
+	name := want.App.Name
+	e, ctx, release, err := e.lock(ctx, name)
 	if err != nil {
 		return err
 	}
 	defer release(false)
-	return locked.adopt(ctx, want)
-}
 
-func (e *Engine) adopt(ctx context.Context, want plan.DesiredState) error {
-	name := want.App.Name
 	kind, err := e.Types.Get(want.App.Type)
 	if err != nil {
 		return unchanged(inventory.ErrRefused, name, "find the App type", err)

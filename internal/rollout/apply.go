@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
@@ -31,8 +32,10 @@ func (e *Engine) ApplyGroup(ctx context.Context, wants []plan.Request) ([]Result
 	return locked.Roll(ctx, wants, Hooks{})
 }
 
-// Hooks are callbacks that run between the phases of a rollout. Each may be nil.
+// Hooks are what a rollout calls back. Each may be nil.
 type Hooks struct {
+	// Names updates the DNS names of the replicas during a rolling update; see plan.Request.StartsFirst.
+	Names traffic.Names
 	// Prepared is called after the preparation, while the Apps still run. rehearsal lists the requests to try first on a copy of the data, and is
 	// nil if there is no rehearsal. A returned error must be a *Failure.
 	Prepared func(ctx context.Context, rehearsal []plan.Request) error
@@ -98,7 +101,7 @@ func runInOrder(ctx context.Context, phases ...func(context.Context) error) erro
 
 // observe recovers from an interrupted apply, plans the changes, and checks that the client's token is valid for long enough.
 func (d *driver) observe(ctx context.Context) (err error) {
-	d.group, d.restoredApps, err = d.engine.recoverAndObserve(ctx, d.wants, d.results)
+	d.group, d.restoredApps, err = d.recoverAndObserve(ctx)
 	if err != nil {
 		return err
 	}
@@ -196,7 +199,7 @@ func (d *driver) rollBackOnError(ctx context.Context, err error) error {
 // end completes the results with the final state of each App. outcome is the error of the rollout, if any.
 func (d *driver) end(ctx context.Context, outcome error) ([]Result, error) {
 	// Rolling back an interrupted update may have left Apps stopped.
-	d.engine.restartRestored(ctx, d.group, d.wants, d.restoredApps, outcome)
+	d.restartRestored(ctx, outcome)
 
 	var reads sync.WaitGroup // concurrent reads share their list requests
 	for n, r := range d.group.runs {

@@ -27,13 +27,13 @@ type admission struct{ *run }
 
 func admissionOf(r *run) admission { return admission{r} }
 
-func (e *Engine) portFilters(name string) portfilter.Updater {
-	return portfilter.Updater{Incus: e.Incus, Instances: e.Instances(), App: name}
+func (s *scope) portFilters(name string) portfilter.Updater {
+	return portfilter.Updater{Incus: s.Incus, Instances: s.engine.Instances(), App: name}
 }
 
-func (e *Engine) updatePortFilters(ctx context.Context, u portfilter.Updater, ports portfilter.Choice) error {
-	return e.newUpstreams().WithShortLock(ctx, "control-ports", u.App, func(ctx context.Context) error {
-		return retry.WhileTemporary(ctx, e.Clock, func() error { return u.Update(ctx, ports) })
+func (s *scope) updatePortFilters(ctx context.Context, u portfilter.Updater, ports portfilter.Choice) error {
+	return s.engine.newUpstreams().WithShortLock(ctx, "control-ports", u.App, func(ctx context.Context) error {
+		return retry.WhileTemporary(ctx, s.Clock, func() error { return u.Update(ctx, ports) })
 	})
 }
 
@@ -43,13 +43,13 @@ func hasPortFilter(all inventory.Project, name string) bool {
 }
 
 // updateUpstreamFilters lets the named upstreams admit exactly their present clients, and the instances of client if it is about to use them.
-func (e *Engine) updateUpstreamFilters(ctx context.Context, all inventory.Project, upstreams []string, client renderer.App) (err error) {
+func (s *scope) updateUpstreamFilters(ctx context.Context, all inventory.Project, upstreams []string, client renderer.App) (err error) {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(upstreams))) {
 		if hasPortFilter(all, name) {
-			u := e.portFilters(name)
+			u := s.portFilters(name)
 			u.Client, u.Uses = client.Name, client.Uses()
 			u.Tolerates = func(string) bool { return client.Name != "" } // the end of the apply reports it
-			err = errors.Join(err, e.updatePortFilters(ctx, u, portfilter.Unchanged))
+			err = errors.Join(err, s.updatePortFilters(ctx, u, portfilter.Unchanged))
 		}
 	}
 	return err
@@ -83,13 +83,13 @@ func (a admission) admit(ctx context.Context, started *health.Monitored, deadlin
 	}
 
 	if ports := a.controlPorts(); len(ports) > 0 {
-		u := a.engine.portFilters(a.appName)
+		u := a.portFilters(a.appName)
 		u.Tolerates = func(member string) bool { return member != started.Name }
-		if err := a.engine.updatePortFilters(ctx, u, portfilter.AtLeast(ports)); err != nil {
+		if err := a.updatePortFilters(ctx, u, portfilter.AtLeast(ports)); err != nil {
 			return err
 		}
 	}
-	return a.engine.updateUpstreamFilters(ctx, a.seen.Project, upstreams, a.want.App)
+	return a.updateUpstreamFilters(ctx, a.seen.Project, upstreams, a.want.App)
 }
 
 // closeControlPorts ends a successful rollout. Afterwards, the App's control ports admit only the instances that exist. A deployed cluster gets its first
@@ -105,7 +105,7 @@ func (a admission) closeControlPorts(ctx context.Context) error {
 	}
 
 	err := uninterrupted(ctx, func(ctx context.Context) error {
-		return a.engine.updatePortFilters(ctx, a.engine.portFilters(a.appName), portfilter.Exactly(ports))
+		return a.updatePortFilters(ctx, a.portFilters(a.appName), portfilter.Exactly(ports))
 	})
 	if err != nil {
 		return a.partwayFailure("close its control ports", "", err)
@@ -121,13 +121,13 @@ func (a admission) revokeUnusedAccess(ctx context.Context, outcome error) {
 	}
 	ctx, stop := retry.Detached(ctx, retry.FollowersTimeout)
 	defer stop()
-	a.engine.revokeAccess(ctx, a.seen, a.want.App.Named(), a.warn)
+	a.revokeAccess(ctx, a.seen, a.want.App.Named())
 
 	if outcome == nil || len(a.controlPorts()) == 0 {
 		return
 	}
 	// After a rollback, the members may have the former ports or the new ones.
-	if err := a.engine.updatePortFilters(ctx, a.engine.portFilters(a.appName), portfilter.Unchanged); err != nil {
+	if err := a.updatePortFilters(ctx, a.portFilters(a.appName), portfilter.Unchanged); err != nil {
 		a.warn("Cleanup incomplete", "%s. Apply again.", err)
 	}
 }
@@ -139,7 +139,7 @@ func (e *Engine) MarkUnguarded(ctx context.Context, want plan.DesiredState, seen
 	if err != nil {
 		return nil
 	}
-	changes, err := e.portFilters(seen.Name).Outdated(ctx, seen.Project, portfilter.Exactly(controlport.PortsOf(kind, want.App, want.Endpoint)))
+	changes, err := e.newScope(seen.Name).portFilters(seen.Name).Outdated(ctx, seen.Project, portfilter.Exactly(controlport.PortsOf(kind, want.App, want.Endpoint)))
 	if errors.Is(err, portfilter.ErrNodeOffline) {
 		warnings.Addf("Control ports are open", "%s. Turn that node on, or remove it from the cluster, and apply.", err)
 	}

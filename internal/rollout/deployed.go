@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
@@ -17,8 +18,8 @@ type deployed struct{ *run }
 
 // withDeployed locks a deployed App, and calls do with a run whose plan changes nothing. doing names the task in error messages, such as "restart
 // it".
-func withDeployed(ctx context.Context, e *Engine, want plan.Request, doing string, check func(inventory.App) error,
-	do func(context.Context, deployed) error,
+func withDeployed(ctx context.Context, e *Engine, want plan.Request, names traffic.Names, doing string,
+	check func(inventory.App) error, do func(context.Context, deployed) error,
 ) error {
 	name := want.App.Name
 	locked, ctx, release, err := e.lock(ctx, name)
@@ -35,7 +36,7 @@ func withDeployed(ctx context.Context, e *Engine, want plan.Request, doing strin
 		return unchanged(nil, name, doing, err)
 	}
 
-	r, err := newIdleRun(ctx, locked, want, seen)
+	r, err := newIdleRun(ctx, locked, want, seen, names)
 	if err != nil {
 		return unchanged(nil, name, doing, err)
 	}
@@ -65,7 +66,7 @@ func checkRestartable(seen inventory.App) error {
 }
 
 // newIdleRun returns a run whose plan changes nothing. If the App's type needs secrets, it reads them from the first instance.
-func newIdleRun(ctx context.Context, e *Engine, want plan.Request, seen inventory.App) (*run, error) {
+func newIdleRun(ctx context.Context, e *Engine, want plan.Request, seen inventory.App, names traffic.Names) (*run, error) {
 	kind, err := e.Types.Get(want.App.Type)
 	if err != nil {
 		return nil, err
@@ -85,7 +86,7 @@ func newIdleRun(ctx context.Context, e *Engine, want plan.Request, seen inventor
 		}
 	}
 
-	r, err := e.newRun(ctx, want, kind, p, seen)
+	r, err := newRun(ctx, e, Planned{Want: want, Seen: seen, Plan: p}, kind, names)
 	if err != nil {
 		return nil, err
 	}

@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/upgrade"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
@@ -23,50 +22,37 @@ import (
 // destruction holds the state of a Destroy call.
 type destruction struct {
 	*scope
-	app inventory.App
+	app          inventory.App
+	hasSuccessor bool // another resource takes over the volumes
 }
 
 // Destroy deletes an App: its endpoints, its instances, and the volumes that aren't kept. If it fails, the result contains the instances
 // that still exist, and Destroy can be called again.
 func (e *Engine) Destroy(ctx context.Context, name string, prior inventory.App) (Result, error) {
+	return destroy(ctx, e, &destruction{}, name, prior)
+}
+
+// DestroyForSuccessor is Destroy for an App whose volumes another resource takes over.
+func (e *Engine) DestroyForSuccessor(ctx context.Context, name string, prior inventory.App) (Result, error) {
+	return destroy(ctx, e, &destruction{hasSuccessor: true}, name, prior)
+}
+
+func destroy(ctx context.Context, e *Engine, d *destruction, name string, prior inventory.App) (Result, error) {
 	locked, ctx, release, err := e.lock(ctx, name)
 	if err != nil {
 		return Result{}, adviseRetry(ctx, err)
 	}
 	began := e.Clock.Now()
-	result, err := locked.destroy(ctx, name, prior)
+	d.scope = locked.newScope(name)
+	result, err := d.deleteApp(ctx, prior)
 	e.logEnd(ctx, "destroy", began, err)
 	err = adviseRetry(ctx, err)
 	release(err == nil)
 	return result, err
 }
 
-// VolumesToDelete returns the names of the volumes whose data Destroy would delete.
-func (e *Engine) VolumesToDelete(ctx context.Context, name string) ([]string, error) {
-	reader := e.reader()
-	reader.States = inventory.NoStates
-	seen, err := reader.List(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	return e.newVolumes(seen, func(string, string, ...any) {}).ToDelete(ctx)
-}
-
-// GoneVolumes returns the names of the volumes that some former instances have mounted, and that the server no longer has.
-func (e *Engine) GoneVolumes(ctx context.Context, former []*inventory.Instance) (names []string) {
-	for _, i := range former {
-		for device, mounted := range i.Mounts {
-			_, _, err := e.Incus.UseTarget(i.LocationOf(device).Node).GetStoragePoolVolume(ctx, mounted.Pool, mounted.Volume)
-			if errors.Is(err, incus.ErrNotFound) {
-				names = append(names, mounted.Volume)
-			}
-		}
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
-}
-
-func (e *Engine) destroy(ctx context.Context, name string, prior inventory.App) (Result, error) {
+func (d *destruction) deleteApp(ctx context.Context, prior inventory.App) (Result, error) {
+	e, name := d.engine, d.appName
 	reader := e.reader()
 	reader.States = inventory.NoStates
 	seen, err := reader.Read(ctx, name, prior)
@@ -86,7 +72,7 @@ func (e *Engine) destroy(ctx context.Context, name string, prior inventory.App) 
 			return before, f
 		}
 	}
-	d := &destruction{scope: e.newScope(name), app: seen}
+	d.app = seen
 	route := traffic.Route{Before: seen, Ports: d.newPublisher(seen, nil, nil)}
 	d.volumes, d.router = e.newVolumes(seen, d.warn), traffic.NewRouter(e.Incus, e.newUpstreams(), route, d.warn)
 	defer d.router.Close()
@@ -96,10 +82,10 @@ func (e *Engine) destroy(ctx context.Context, name string, prior inventory.App) 
 	err = d.run(ctx)
 	if err == nil {
 		if slices.ContainsFunc(seen.Instances(), func(i *inventory.Instance) bool { return i.Config[app.KeyUses] != "" }) {
-			e.revokeAccess(ctx, seen, nil, d.warn)
-			e.arrangeBoot(ctx, seen, d.warn)
+			d.revokeAccess(ctx, seen, nil)
+			d.arrangeBoot(ctx, seen)
 		}
-		e.images(nil).DeleteUnused(ctx, images)
+		e.Images(nil).DeleteUnused(ctx, images)
 		return Result{App: inventory.App{Name: name, Replicas: map[string]*inventory.Replica{}}, Warnings: d.warnings}, nil
 	}
 	after, stop := retry.Detached(ctx, retry.ReadBackTimeout)
@@ -161,7 +147,7 @@ func (d *destruction) run(ctx context.Context) error {
 	if err := calls.Wait(); err != nil {
 		return err
 	}
-	return d.volumes.DeleteAll(deleting, d.engine.HasHeir)
+	return d.volumes.DeleteAll(deleting, d.hasSuccessor)
 }
 
 // undoLeftovers rolls back any writes by the candidates of interrupted applies, so that volumes that outlive the App hold the data from

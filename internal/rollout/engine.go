@@ -41,17 +41,11 @@ type Engine struct {
 	Registry *registry.Client
 	// TokenExpiry is the time at which the server stops accepting the client's token; zero for never.
 	TokenExpiry time.Time
-	// Names has the names of the replicas during a rolling update; see plan.Request.StartsFirst.
-	Names traffic.Names
-	// WithoutLogs is set in a sandbox, whose instances get no log volumes.
-	WithoutLogs bool
-	// HasHeir is set in a destroy whose volumes go to a successor.
-	HasHeir bool
 	// RunID returns a unique ID for a run. The default is a random ID.
 	RunID func() string
 	Log   func(ctx context.Context, message string, fields map[string]any)
 
-	kept      []image.Kept                // see WithKeptImages
+	kept      []image.Kept                // see WithImages
 	held      map[string]*heldLock        // by name
 	checkLock func(context.Context) error // returns an error if a lock is lost; nil without a lock
 }
@@ -102,15 +96,8 @@ func (e *Engine) ObserveIn(ctx context.Context, project inventory.Project, name 
 	return reader.List(ctx, name)
 }
 
-// Orphans returns the names of leftover volumes: no instance uses them, and they should have been deleted with the App.
-func (e *Engine) Orphans(ctx context.Context, a inventory.App) ([]string, error) {
-	return e.newVolumes(a, func(string, string, ...any) {}).Orphans(ctx)
-}
-
-// ReplacedVolumes returns the volumes with the data that major upgrades of an App have kept.
-func (e *Engine) ReplacedVolumes(ctx context.Context, a inventory.App) ([]volume.Stored, error) {
-	return e.newVolumes(a, func(string, string, ...any) {}).Replaced(ctx)
-}
+// Project returns the name of the engine's project.
+func (e *Engine) Project() string { return e.reader().Project() }
 
 func (e *Engine) reader() inventory.Reader {
 	return inventory.Reader{Incus: e.Incus, Clock: e.Clock, States: e.States}
@@ -130,7 +117,7 @@ func (e *Engine) newUpstreams() *traffic.Upstreams {
 
 // newVolumes returns the volume store of an App whose configuration is not needed.
 func (e *Engine) newVolumes(a inventory.App, warn func(title, format string, args ...any)) *volume.Store {
-	return volume.StoreOf(e.volumeEnv(e.runID(), warn), e.reader().Project(), a)
+	return volume.StoreOf(e.volumeEnv(e.runID(), warn), e.Project(), a)
 }
 
 func (e *Engine) volumeEnv(run string, warn func(title, format string, args ...any)) volume.Env {
@@ -146,5 +133,10 @@ func (e *Engine) runID() string {
 
 // Volumes returns the volumes of the project. pools are searched if the client can't list all pools.
 func (e *Engine) Volumes(pools []string) *volume.Store {
-	return e.newVolumes(inventory.App{Pools: pools}, func(string, string, ...any) {})
+	return e.VolumesOf(inventory.App{Pools: pools})
+}
+
+// VolumesOf returns the volumes of an App, for use outside a rollout.
+func (e *Engine) VolumesOf(a inventory.App) *volume.Store {
+	return e.newVolumes(a, func(string, string, ...any) {})
 }

@@ -40,7 +40,7 @@ func (e *Engine) Halt(ctx context.Context, name string, prior inventory.App) (ap
 	}
 
 	// Recompute the order in which the server starts Apps at boot, because that order may have relied on this App's start delay.
-	locked.arrangeBoot(ctx, inventory.App{Name: name}, s.warn)
+	s.arrangeBoot(ctx, inventory.App{Name: name})
 	return s.warnings, nil
 }
 

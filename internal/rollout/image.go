@@ -16,12 +16,32 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-func (e *Engine) images(architectures []string) image.Finder {
+// Images returns the finder for images of the given architectures. They may be nil if no image has to be chosen.
+func (e *Engine) Images(architectures []string) image.Finder {
 	return image.Finder{
-		Incus: e.Incus, Registry: e.Registry, Remotes: e.Remotes, Project: e.reader().Project(), Architectures: architectures, Log: e.log,
+		Incus: e.Incus, Registry: e.Registry, Remotes: e.Remotes, Project: e.Project(), Architectures: architectures, Log: e.log,
 		Kept: e.kept, Clock: e.Clock, TrustsImages: e.TrustsImages,
 		Needed: func(ctx context.Context) (map[string]bool, error) { return e.PointStore().NeededImages(ctx) },
 	}
+}
+
+// WithImages returns an engine that can use the given images without contacting a registry.
+func (e *Engine) WithImages(kept []image.Kept) *Engine {
+	with := *e
+	with.kept = kept
+	if e.Registry != nil {
+		with.Registry = e.Registry.Knowing(image.KnownConfigs(kept, e.Remotes))
+	}
+	return &with
+}
+
+// FindImage returns the image for a temporary container, and downloads it if necessary.
+func (e *Engine) FindImage(ctx context.Context, need image.Need) (image.Image, error) {
+	server, err := e.Incus.GetServer(ctx)
+	if err != nil {
+		return image.Image{}, err
+	}
+	return e.Images(server.Environment.Architectures).Find(ctx, need)
 }
 
 func imageRequest(r *run) image.Need {
@@ -75,7 +95,7 @@ func useImage(r *run, ctx context.Context) error {
 
 // getImage gets the image for new instances.
 func getImage(ctx context.Context, r *run) error {
-	images := r.engine.images(r.site.Architectures)
+	images := r.engine.Images(r.site.Architectures)
 	found, warnings, err := images.Get(ctx, imageRequest(r))
 	if failed := (*image.Error)(nil); errors.As(err, &failed) {
 		f := r.unchangedFailure(ErrImage, failed.Op, failed.Cause)
@@ -100,7 +120,7 @@ func checkImage(ctx context.Context, r *run) (err error) {
 	if n := slices.IndexFunc(problems, func(p inventory.Problem) bool { return p.WarningTitle == "" }); n >= 0 {
 		return r.unchangedFailure(inventory.ErrRefused, "start the rollout", problems[n].Err)
 	}
-	request := container.Inputs{Site: r.site, App: r.want.App, Plan: r.plan, Image: found, ApplyID: r.id, WithoutLog: r.engine.WithoutLogs}
+	request := container.Inputs{Site: r.site, App: r.want.App, Plan: r.plan, Image: found, ApplyID: r.id, WithoutLog: r.want.Start.IsSandboxed}
 	reportsFirewall := r.want.App.IsService() || r.want.App.Config[app.KeyMonitor] != "" // a stack's isolation depends on it; see package nftables
 	request.HasClients = r.want.HasClients() || reportsFirewall
 	r.containers, err = container.Prepare(ctx, r.Incus, r.instances, request)

@@ -61,11 +61,11 @@ func (s *scope) resolveJournal(ctx context.Context, seen inventory.App, keep res
 	return done, nil
 }
 
-// recoverAndObserve reads and plans the Apps like observe. If it finds an interrupted joint rollout, or an interrupted restore of a database cluster,
+// recoverAndObserve reads and plans the Apps like observeGroup. If it finds an interrupted joint rollout, or an interrupted restore of a database cluster,
 // it ends that operation and starts over, because the Apps have changed. It also returns the names of the Apps whose data it has restored, which are
 // now stopped.
-func (e *Engine) recoverAndObserve(ctx context.Context, wants []plan.Request, results []Result) (*group, []string, error) {
-	g, err := e.observe(ctx, wants, results)
+func (d *driver) recoverAndObserve(ctx context.Context) (*group, []string, error) {
+	g, err := d.observeGroup(ctx)
 	// RestoredMembers lists the new members of a cluster whose restore is unfinished.
 	wasInterrupted := func(r *run) bool { return r.seen.Journal != nil || len(r.seen.RestoredMembers()) > 0 }
 	at := slices.IndexFunc(g.runs, wasInterrupted)
@@ -76,14 +76,14 @@ func (e *Engine) recoverAndObserve(ctx context.Context, wants []plan.Request, re
 	r := g.runs[at]
 	done, err := r.resolveInterrupted(ctx)
 	if err != nil {
-		results[at].Warnings = r.warnings
+		d.results[at].Warnings = r.warnings
 		return &group{}, nil, err
 	}
 
 	// Starting over creates new runs, so carry over the warnings of the recovery.
-	g, restored, err := e.recoverAndObserve(ctx, wants, results)
+	g, restored, err := d.recoverAndObserve(ctx)
 	if err != nil {
-		results[at].Warnings = append(r.warnings, results[at].Warnings...)
+		d.results[at].Warnings = append(r.warnings, d.results[at].Warnings...)
 	} else {
 		g.runs[at].warnings = append(r.warnings, g.runs[at].warnings...)
 	}
@@ -105,7 +105,8 @@ func (r *run) resolveInterrupted(ctx context.Context) (restore.Outcome, error) {
 
 // restartRestored starts the old instances again if recoverAndObserve has stopped them to restore their data, and the apply has then failed before
 // its own first step. It adds the result to the Failure in cause.
-func (e *Engine) restartRestored(ctx context.Context, g *group, wants []plan.Request, restored []string, cause error) {
+func (d *driver) restartRestored(ctx context.Context, cause error) {
+	g, restored := d.group, d.restoredApps
 	var f *Failure
 	hasBegun := len(g.runs) > 0 && g.runs[len(g.runs)-1].begun
 	if len(restored) == 0 || !errors.As(cause, &f) || hasBegun {
@@ -114,7 +115,7 @@ func (e *Engine) restartRestored(ctx context.Context, g *group, wants []plan.Req
 
 	f.Now = []string{"An interrupted update was rolled back: the data of " + inventory.Joined(restored) + " is as it was before that update."}
 	f.Now = append(f.Now, g.lostWritesTexts()...)
-	if err := uninterrupted(ctx, func(ctx context.Context) error { return e.startActiveInstances(ctx, wants) }); err != nil {
+	if err := uninterrupted(ctx, func(ctx context.Context) error { return d.startActiveInstances(ctx) }); err != nil {
 		f.Now = append(f.Now, fmt.Sprintf("These Apps may be stopped until an apply succeeds: %s.", strings.SplitN(err.Error(), "\n", 2)[0]))
 		return
 	}
@@ -122,10 +123,10 @@ func (e *Engine) restartRestored(ctx context.Context, g *group, wants []plan.Req
 }
 
 // startActiveInstances returns the active instances of the Apps to service, ignoring the changes that the requests ask for.
-func (e *Engine) startActiveInstances(ctx context.Context, wants []plan.Request) error {
-	g := newGroup(wants)
-	for _, want := range wants {
-		r, err := e.observeApp(ctx, want, &Result{})
+func (d *driver) startActiveInstances(ctx context.Context) error {
+	g := newGroup(d.wants)
+	for _, want := range d.wants {
+		r, err := d.observeApp(ctx, want, &Result{})
 		if err != nil {
 			return err
 		}

@@ -7,43 +7,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/redundancy"
 )
 
 // Package redundancy checks between applies whether an App has all its replicas and would survive the next fault. It works from tags on the
-// instances. This file computes those tags during a rollout, and turns the package's findings into warnings for a plan.
+// instances. This file computes those tags during a rollout.
 //
 // In this file, "cluster" means an App whose replicas work together, such as PostgreSQL or etcd. Only fleet.Cluster means a cluster of Incus nodes.
-
-// Redundancy returns the checker that the plan and `homelabops status` use.
-func (e *Engine) Redundancy() redundancy.Checker {
-	return redundancy.Checker{Types: e.Types, Prober: e.Look, Machine: e.Instances(), Clock: e.Clock}
-}
-
-// problemTitles maps each kind of problem to the title of its warning. Missing and outdated replicas have no entry, because a plan shows them as
-// changes.
-var problemTitles = map[redundancy.Kind]string{
-	redundancy.Outage: "Cluster is not healthy", redundancy.Failing: "Redundancy is lost", redundancy.Crowded: "Redundancy is lost",
-	redundancy.AtRisk: "Cluster is at risk",
-}
-
-// MarkFaults sets Fault on each cluster member in seen that the next apply should rebuild, and returns warnings about the App's redundancy. Call
-// MarkUnhealthy first.
-func (e *Engine) MarkFaults(ctx context.Context, seen inventory.App) (warnings app.Warnings) {
-	found := e.Redundancy().Confirm(ctx, seen) // inspects the cluster, and looks again for a while if a member seems broken
-	found.MarkFaults(seen)
-
-	for _, p := range redundancy.Evaluate(seen, found) {
-		if _, i := seen.Find(p.Instance); i != nil && i.Fault != nil {
-			p.Advice = "" // the plan already shows how the member is rebuilt
-		}
-		if title := problemTitles[p.Kind]; title != "" {
-			warnings.Addf(title, "%s.", p)
-		}
-	}
-	return append(warnings, found.Warnings...)
-}
 
 // layoutTag returns the value of app.KeyLayout, which lists the replicas that the App should have after this rollout. It is empty for an App that
 // has never had several replicas. It is also empty for a Compose service, because its stack replaces the replicas of an offline node.

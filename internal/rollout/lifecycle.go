@@ -12,13 +12,13 @@ import (
 // depend on) start first.
 //
 // before is the App as it was before the change. A failure is only a warning, because the running Apps are not affected.
-func (e *Engine) arrangeBoot(ctx context.Context, before inventory.App, warn func(title, format string, args ...any)) {
+func (s *scope) arrangeBoot(ctx context.Context, before inventory.App) {
 	ctx, stop := retry.Detached(ctx, retry.FollowersTimeout)
 	defer stop()
 
-	err := retry.WhileTemporary(ctx, e.Clock, func() error { return boot.UpdateOrder(ctx, e.Incus, before.Name, formerUpstreams(before)) })
+	err := retry.WhileTemporary(ctx, s.Clock, func() error { return boot.UpdateOrder(ctx, s.Incus, before.Name, formerUpstreams(before)) })
 	if err != nil {
-		warn("Start order not updated", "%s. When the server boots, Apps may start before their upstreams. "+
+		s.warn("Start order not updated", "%s. When the server boots, Apps may start before their upstreams. "+
 			"The next apply that changes the App retries this.", err)
 	}
 }

@@ -82,7 +82,7 @@ func (e *Engine) lock(ctx context.Context, name string) (locked *Engine, whileLo
 	}
 	id := e.runID()
 	e.log(ctx, "take the lock", map[string]any{"run": id})
-	held, err := e.Leases.Take(ctx, e.reader().Project(), name, id)
+	held, err := e.Leases.Take(ctx, e.Project(), name, id)
 	if err != nil {
 		unlock()
 		return nil, ctx, nil, notLocked(name, err)
@@ -145,15 +145,15 @@ func (e *Engine) LockStatus(ctx context.Context, name string) (*lease.Status, er
 	if e.Leases == nil {
 		return nil, nil
 	}
-	return e.Leases.Status(ctx, e.reader().Project(), name)
+	return e.Leases.Status(ctx, e.Project(), name)
 }
 
 // lostLock returns lease.ErrLost if this run has lost its lock. It returns nil if the check itself fails.
-func (e *Engine) lostLock(ctx context.Context) error {
-	if e.checkLock == nil {
+func (s *scope) lostLock(ctx context.Context) error {
+	if s.engine.checkLock == nil {
 		return nil
 	}
-	if err := e.checkLock(ctx); errors.Is(err, lease.ErrLost) {
+	if err := s.engine.checkLock(ctx); errors.Is(err, lease.ErrLost) {
 		return err
 	}
 	return nil

@@ -91,3 +91,8 @@ func (rep *replica) isIdle(step plan.Step) bool {
 	}
 	return step == plan.SnapshotFound || step == plan.ResizeVolumes || step == plan.StartStopped
 }
+
+// LogAdvice tells the user how to read the log of an instance.
+func LogAdvice(project, instance string) string {
+	return fmt.Sprintf("For more, run `homelabops logs --project %s %s`.", project, instance)
+}

@@ -8,13 +8,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// observe reads and plans each App, and checks that its rollout can begin. It changes nothing on the server. It stores each App's current state and
+// observeGroup reads and plans each App, and checks that its rollout can begin. It changes nothing on the server. It stores each App's current state and
 // plan in the corresponding element of results. After an error, the returned group is empty.
-func (e *Engine) observe(ctx context.Context, wants []plan.Request, results []Result) (*group, error) {
-	g := newGroup(wants)
-	for n, want := range wants {
+func (d *driver) observeGroup(ctx context.Context) (*group, error) {
+	g := newGroup(d.wants)
+	for n, want := range d.wants {
 		ctx := WithLogPrefix(ctx, want.App.Name)
-		r, err := e.observeApp(ctx, want, &results[n])
+		r, err := d.observeApp(ctx, want, &d.results[n])
 		if err != nil {
 			return &group{}, err
 		}
@@ -28,22 +28,22 @@ func (e *Engine) observe(ctx context.Context, wants []plan.Request, results []Re
 
 // observeApp reads and plans one App, stores its state and plan in result, and returns the run that would carry out the plan. It returns an error if
 // the App's name is taken, or if the App has changed since Terraform created its plan. All errors are Failures that say that nothing was changed.
-func (e *Engine) observeApp(ctx context.Context, want plan.Request, result *Result) (*run, error) {
+func (d *driver) observeApp(ctx context.Context, want plan.Request, result *Result) (*run, error) {
 	name := want.App.Name
-	kind, err := e.Types.Get(want.App.Type)
+	kind, err := d.engine.Types.Get(want.App.Type)
 	if err != nil {
 		return nil, unchanged(inventory.ErrRefused, name, "find the App type", err)
 	}
 
 	// want.Prior is the App in Terraform's state, and seen is the App on the server.
 	want.Prior.App.Type = want.App.Type
-	seen, err := e.Observe(ctx, name, want.Prior.App)
+	seen, err := d.engine.Observe(ctx, name, want.Prior.App)
 	if err != nil {
 		return nil, unchanged(nil, name, "read its instances", err)
 	}
 	result.App = seen
 
-	if err := seen.CheckTags(e.reader().Project()); err != nil {
+	if err := seen.CheckTags(d.engine.Project()); err != nil {
 		return nil, unchanged(inventory.ErrInvalidTag, name, "start the rollout", err)
 	}
 	if len(seen.Others) > 0 { // instances with this App's name, but of another App type
@@ -72,7 +72,7 @@ func (e *Engine) observeApp(ctx context.Context, want plan.Request, result *Resu
 		return nil, f
 	}
 
-	r, err := e.newRun(ctx, want, kind, result.Plan, seen)
+	r, err := newRun(ctx, d.engine, Planned{Want: want, Seen: seen, Plan: result.Plan}, kind, d.hooks.Names)
 	if err != nil {
 		return nil, unchanged(nil, name, "check the server", err)
 	}

@@ -112,7 +112,7 @@ func (g *group) prune(ctx context.Context, succeeded bool) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 	images, err := g.pointStore().Prune(ctx, g.pruning, succeeded)
-	g.engine.images(nil).DeleteUnused(ctx, images) // nil: deleting needs no architectures
+	g.engine.Images(nil).DeleteUnused(ctx, images) // nil: deleting needs no architectures
 	if err != nil && succeeded && !g.first().want.Prior.New {
 		return g.partwayFailure("delete old restore points", "", err)
 	}

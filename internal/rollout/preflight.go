@@ -23,7 +23,7 @@ func forecastOf(r *run) forecast { return forecast{r} }
 // Preflight returns the problems that would stop the rollout of a group, such as a name in use or a missing network. It changes nothing.
 // Terraform's plan shows the problems as warnings and errors.
 func (e *Engine) Preflight(ctx context.Context, apps ...Planned) (all []inventory.Problem, err error) {
-	g, err := e.plannedGroup(ctx, apps)
+	g, err := plannedGroup(ctx, e, apps)
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +51,7 @@ func (f forecast) foresee(ctx context.Context) ([]inventory.Problem, error) {
 	if err != nil {
 		return nil, err
 	}
-	found, ofImage, err := f.engine.images(f.site.Architectures).Check(ctx, imageRequest(f.run))
+	found, ofImage, err := f.engine.Images(f.site.Architectures).Check(ctx, imageRequest(f.run))
 	if err != nil {
 		return nil, err
 	}
@@ -80,14 +80,14 @@ type Planned struct {
 	Plan plan.Plan
 }
 
-func (e *Engine) plannedGroup(ctx context.Context, apps []Planned) (*group, error) {
+func plannedGroup(ctx context.Context, e *Engine, apps []Planned) (*group, error) {
 	g := &group{}
 	for _, a := range apps {
 		kind, err := e.Types.Get(a.Want.App.Type)
 		if err != nil {
 			return nil, err
 		}
-		r, err := e.newRun(ctx, a.Want, kind, a.Plan, a.Seen)
+		r, err := newRun(ctx, e, a, kind, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -99,7 +99,7 @@ func (e *Engine) plannedGroup(ctx context.Context, apps []Planned) (*group, erro
 
 // UnreachableWarnings returns the notices about what a deployed App can't reach, for a plan that changes nothing.
 func (e *Engine) UnreachableWarnings(ctx context.Context, a Planned) ([]inventory.Problem, error) {
-	g, err := e.plannedGroup(ctx, []Planned{a})
+	g, err := plannedGroup(ctx, e, []Planned{a})
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +108,7 @@ func (e *Engine) UnreachableWarnings(ctx context.Context, a Planned) ([]inventor
 
 // EstimateDowntime returns the expected downtime of an App, or of the services of a stack. It changes nothing.
 func (e *Engine) EstimateDowntime(ctx context.Context, apps ...Planned) (preflight.Estimate, error) {
-	g, err := e.plannedGroup(ctx, apps)
+	g, err := plannedGroup(ctx, e, apps)
 	if err != nil {
 		return preflight.Estimate{}, err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
@@ -21,10 +22,11 @@ type RestartResult struct {
 }
 
 // Restart restarts the instances of an App one at a time, and waits until each is healthy. The leader of a cluster is restarted last, after it has
-// transferred its role to another member. want must describe the deployed configuration, but needs no secrets. Errors are of type *Failure.
-func (e *Engine) Restart(ctx context.Context, want plan.Request) (result RestartResult, err error) {
+// transferred its role to another member. want must describe the deployed configuration, but needs no secrets. names may be nil; see Hooks.Names.
+// Errors are of type *Failure.
+func (e *Engine) Restart(ctx context.Context, want plan.Request, names traffic.Names) (result RestartResult, err error) {
 	const doing = "restart it"
-	err = withDeployed(ctx, e, want, doing, checkRestartable, func(ctx context.Context, d deployed) error {
+	err = withDeployed(ctx, e, want, names, doing, checkRestartable, func(ctx context.Context, d deployed) error {
 		defer func() { result.Warnings = d.warnings }()
 
 		order, err := d.restartOrder(ctx)
@@ -244,7 +246,7 @@ func (d deployed) restartFailure(ctx context.Context, rep *replica, cause error,
 
 	if !wasCancelled {
 		f.Output = d.outputOf(ctx, rep.Instance, cause)
-		f.Advice = "Fix the cause, and restart it again. " + d.engine.logAdvice(rep.Instance)
+		f.Advice = "Fix the cause, and restart it again. " + LogAdvice(d.engine.Project(), rep.Instance)
 	}
 	return f
 }

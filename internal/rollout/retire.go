@@ -49,7 +49,7 @@ func (r *run) commit(ctx context.Context) error {
 	if len(r.replicas) > 0 {
 		r.router.WarnOfClosedTargets(ctx, r.replicas[0].next.Name)
 	}
-	r.engine.arrangeBoot(ctx, r.seen, r.warn)
+	r.arrangeBoot(ctx, r.seen)
 	return clusterOf(r).reportBrokenMembers()
 }
 

@@ -27,7 +27,7 @@ func (g *group) back(ctx context.Context, stages []stage[*groupRollback], failed
 	if broken, is := errors.AsType[health.PageError](cause); is {
 		pageCheckOf(failed).explainPage(ctx, failure, broken)
 	}
-	switch lost := errors.Join(failed.engine.lostLock(ctx), cause); {
+	switch lost := errors.Join(failed.lostLock(ctx), cause); {
 	case errors.Is(lost, lease.ErrLost): // an error from the App type may not wrap it
 		return failed.lost(failure, lost)
 	case !goesBack:

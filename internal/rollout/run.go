@@ -16,6 +16,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/logs"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/site"
@@ -55,8 +56,9 @@ type run struct {
 	undoPoint  string               // see app.KeyPendingReturn
 }
 
-// newRun reads what a plan needs to know about the server.
-func (e *Engine) newRun(ctx context.Context, want plan.Request, kind renderer.Renderer, p plan.Plan, seen inventory.App) (*run, error) {
+// newRun reads what a plan needs to know about the server. names may be nil; see Hooks.Names.
+func newRun(ctx context.Context, e *Engine, a Planned, kind renderer.Renderer, names traffic.Names) (*run, error) {
+	want, p, seen := a.Want, a.Plan, a.Seen
 	at, err := site.Read(ctx, e.Incus, want, p, seen)
 	if err != nil {
 		return nil, err
@@ -68,7 +70,8 @@ func (e *Engine) newRun(ctx context.Context, want plan.Request, kind renderer.Re
 		}
 		want.App = want.App.WithReplicas(now)
 	}
-	r := &run{scope: e.newScope(want.App.Name), id: e.runID(), want: want, kind: kind, plan: p, seen: seen, site: at, turn: e.newScheduleEntry(want)}
+	r := &run{scope: e.newScope(want.App.Name), id: e.runID(), want: want, kind: kind, plan: p, seen: seen, site: at}
+	r.turn = r.newScheduleEntry(want)
 	r.began = e.Clock.Now()
 	r.spots = want.Spots
 	r.keepsRunning = want.KeepsRunning && !want.MustStop(p)
@@ -82,7 +85,7 @@ func (e *Engine) newRun(ctx context.Context, want plan.Request, kind renderer.Re
 		NetworkDetails: at.NetworkDetails, Ports: r.newPublisher(seen, want.App.Ports, p.Instances()),
 	}
 	if want.StartsFirst() {
-		route.Names = e.Names
+		route.Names = names
 	}
 	if want.Prior.Config != nil {
 		route.Previous = want.Prior.Config.Endpoint
@@ -157,10 +160,28 @@ func (r *run) deleteImages(ctx context.Context, before, after inventory.App) {
 
 	ofPoints, _ := r.pointStore().ImagesOf(ctx, after) // the search finds the rest
 	maps.DeleteFunc(unused, func(fingerprint string, _ bool) bool { return ofPoints[fingerprint] })
-	r.engine.images(nil).DeleteUnused(ctx, unused)
+	r.engine.Images(nil).DeleteUnused(ctx, unused)
 }
 
 // createsApp reports whether the App is new: it is not in Terraform's state, and no earlier apply has promoted any of its instances.
 func (r *run) createsApp() bool {
 	return r.want.Prior.New && !slices.ContainsFunc(r.seen.Keys(), func(key string) bool { return r.seen.Replicas[key].Active != nil })
+}
+
+// deleteUnusedLogs deletes the log volumes of the replicas that the run has removed or has failed to create. after is the App after the run.
+func (r *run) deleteUnusedLogs(ctx context.Context, after inventory.App) {
+	var all []logs.Volume
+	for _, i := range r.seen.Instances() { // the instances from before the run
+		all = append(all, logs.In(i.Devices))
+	}
+	for _, rep := range r.replicas {
+		all = append(all, rep.log) // the log volume of the new instance
+	}
+
+	err := uninterrupted(ctx, func(ctx context.Context) error {
+		return retry.WhileTemporary(ctx, r.Clock, func() error { return logs.DeleteUnused(ctx, r.Incus, all, after) })
+	})
+	if err != nil {
+		r.log(ctx, "could not delete an unused log; a destroy does", map[string]any{"error": err.Error()})
+	}
 }

@@ -71,9 +71,9 @@ func (g *group) forEachApp(ctx context.Context, order schedule.Order, do func(ct
 }
 
 // newScheduleEntry describes an App and its dependencies for package schedule.
-func (e *Engine) newScheduleEntry(want plan.Request) *schedule.App {
+func (s *scope) newScheduleEntry(want plan.Request) *schedule.App {
 	needs := schedule.Needs{
-		Name: want.App.Name, Upstreams: want.App.Named(), ListenTimeout: want.Rollout.MinHealthyTime, Clock: e.Clock, Listens: e.listens,
+		Name: want.App.Name, Upstreams: want.App.Named(), ListenTimeout: want.Rollout.MinHealthyTime, Clock: s.Clock, Listens: s.listens,
 		Loose: want.Start.Loose, // the upstreams not to wait for, because they may become healthy only once this App runs
 	}
 	if before := want.Prior.Config; before != nil {
@@ -84,8 +84,8 @@ func (e *Engine) newScheduleEntry(want plan.Request) *schedule.App {
 
 // listens reports whether an instance listens on any TCP port. It also returns true if the instance has stopped or can't be read, so that no App
 // keeps waiting for it. It implements schedule.Needs.Listens.
-func (e *Engine) listens(ctx context.Context, instance string) bool {
-	ports, _ := sockets.Open(ctx, e.Incus, instance)
-	raw, _, err := e.Incus.GetInstance(ctx, instance)
+func (s *scope) listens(ctx context.Context, instance string) bool {
+	ports, _ := sockets.Open(ctx, s.Incus, instance)
+	raw, _, err := s.Incus.GetInstance(ctx, instance)
 	return len(ports.TCP) > 0 || err != nil || !raw.Running()
 }

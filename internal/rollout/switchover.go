@@ -22,7 +22,7 @@ type SwitchoverResult struct {
 // member may be chosen. want must describe the deployed configuration, but needs no secrets. Errors are of type *Failure.
 func (e *Engine) Switchover(ctx context.Context, want plan.Request, to string) (result SwitchoverResult, err error) {
 	const doing = "switch over"
-	err = withDeployed(ctx, e, want, doing, checkRestartable, func(ctx context.Context, d deployed) error {
+	err = withDeployed(ctx, e, want, nil, doing, checkRestartable, func(ctx context.Context, d deployed) error {
 		leader, successors, err := d.successors(ctx, to)
 		result = SwitchoverResult{From: leader, To: leader}
 		if err != nil {
@@ -50,7 +50,7 @@ func (e *Engine) Switchover(ctx context.Context, want plan.Request, to string) (
 // errors are those of Switchover.
 func (e *Engine) ForcePromotion(ctx context.Context, want plan.Request, to string) (result SwitchoverResult, err error) {
 	const doing = "promote a standby"
-	err = withDeployed(ctx, e, want, doing, checkPromotable, func(ctx context.Context, d deployed) error {
+	err = withDeployed(ctx, e, want, nil, doing, checkPromotable, func(ctx context.Context, d deployed) error {
 		if d.members == nil {
 			return unchanged(nil, d.appName, doing, errors.New("it has no standbys"))
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retained"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
@@ -85,6 +85,6 @@ func TestPlanFindsTheVolumeThatIsLeftOfAMajorUpgrade(t *testing.T) {
 // noteBuilds records the builds of an App on its volumes, as the resources do after an apply.
 func (s *sim) noteBuilds(a inventory.App) {
 	s.T.Helper()
-	w := rollout.Workload{Name: a.Name, Apps: []inventory.App{a}, ImageOf: func(*inventory.Instance) string { return s.Desired.App.Image }}
-	must(s.T, s.RecordBuilds(s.Context(), w, true))
+	w := retained.Workload{Name: a.Name, Apps: []inventory.App{a}, ImageOf: func(*inventory.Instance) string { return s.Desired.App.Image }}
+	must(s.T, retained.On(s.Engine).RecordBuilds(s.Context(), w, true))
 }

@@ -3,12 +3,8 @@ package rollout
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"slices"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
@@ -22,7 +18,7 @@ import (
 )
 
 // Between applies, a container runs its own health checks: the launcher, the provider's program that starts the container's process, follows the
-// instructions in a tag, called the watch (launcher.Watch). This file writes that tag, and reads the results of the checks for a plan's warnings.
+// instructions in a tag, called the watch (launcher.Watch). This file computes that tag.
 
 // monitoring derives the tags by which an App is checked between applies. It does nothing on the server.
 type monitoring struct {
@@ -35,50 +31,6 @@ type monitoring struct {
 
 func monitoringOf(r *run) monitoring {
 	return monitoring{kind: r.kind, want: r.want, plan: r.plan, seen: r.seen, site: r.site}
-}
-
-// HealthWarnings returns warnings about the App's instances that keep crashing or, if none does, about those that are unhealthy. It only reads the
-// results of the instances' own checks.
-func (e *Engine) HealthWarnings(ctx context.Context, seen inventory.App) app.Warnings {
-	if crashes := e.CrashWarnings(ctx, seen); len(crashes) > 0 {
-		return crashes
-	}
-	return e.unhealthyWarnings(ctx, seen)
-}
-
-// unhealthyWarnings returns a warning, with the output of the failed check, for each active instance that reports itself as unhealthy.
-func (e *Engine) unhealthyWarnings(ctx context.Context, seen inventory.App) (all app.Warnings) {
-	if !slices.ContainsFunc(seen.Instances(), func(i *inventory.Instance) bool { return i.Sick }) {
-		return nil
-	}
-
-	project, err := inventory.ReadProject(ctx, e.Incus, e.States)
-	if err != nil { // the refresh has already reported this error
-		return nil
-	}
-
-	for _, raw := range project.OfApp(seen.Name) {
-		if !raw.Running() || raw.Config[app.KeyPhase] != string(app.Active) {
-			continue
-		}
-		found := e.healthOf(ctx, raw)
-		if found.Status != launcher.Unhealthy {
-			continue
-		}
-
-		text := fmt.Sprintf("the health check of %s fails: %s\n\n%s", raw.Name, instance.Excerpt(ctx, raw.Name, found.Output), e.logAdvice(raw.Name))
-		all = append(all, app.Warning{Title: notHealthyTitle, Text: text})
-	}
-	return all
-}
-
-// healthOf returns the health that an instance reports about itself. An instance counts as unhealthy while its program is waiting for something that
-// it needs in order to start.
-func (e *Engine) healthOf(ctx context.Context, raw incus.Instance) launcher.Health {
-	if missing, err := e.Instances().WaitsFor(ctx, raw); err == nil && missing != "" {
-		return launcher.Health{Status: launcher.Unhealthy, Output: "it waits for its " + missing}
-	}
-	return e.Instances().Health(ctx, raw)
 }
 
 // watchOf returns the watch for a replica's instance while its rollout can still fail. config is the instance's configuration. The watch is empty if

@@ -10,6 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retained"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
@@ -37,7 +38,7 @@ func newReader(ctx context.Context, c Change, e *rollout.Engine, files *incus.Cl
 	}
 	if c.priorState == nil {
 		// A destroyed stack of the same name may have left images on the server.
-		e, err = e.WithKeptImages(ctx, now.Workload(c.Input.Name))
+		e, err = retained.On(e).WithKeptImages(ctx, now.Workload(c.Input.Name))
 		if err != nil {
 			return reader{}, err
 		}

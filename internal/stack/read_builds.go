@@ -10,6 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retained"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
@@ -22,8 +23,8 @@ import (
 // not start an unsuitable build on that data.
 
 // Workload converts the services to the form in which package rollout identifies a stack.
-func (all Services) Workload(stack string) rollout.Workload {
-	w := rollout.Workload{Name: stack, IsStack: true, SharesNetwork: all.Layout().IsShared(stack)}
+func (all Services) Workload(stack string) retained.Workload {
+	w := retained.Workload{Name: stack, IsStack: true, SharesNetwork: all.Layout().IsShared(stack)}
 	w.ImageOf = func(i *inventory.Instance) string { return cmp.Or(all[i.Tags.App], &Service{}).Image }
 	for _, s := range all.Sorted() {
 		w.Apps = append(w.Apps, s.Observed)
@@ -36,12 +37,12 @@ func (all Services) Workload(stack string) rollout.Workload {
 // One history is stored on the volumes. Another, the outside history, is stored in an Incus profile, and covers data outside volumes, such as server
 // folders. The first result holds the newer of the two. The second is the outside history, or nil if the stack has no such data, or if its volumes are
 // about to be restored from a backup.
-func (c Change) readDataHistory(ctx context.Context, e *rollout.Engine, now Services) (rollout.DataHistory, *rollout.OutsideHistory, error) {
+func (c Change) readDataHistory(ctx context.Context, e *rollout.Engine, now Services) (retained.DataHistory, *retained.OutsideHistory, error) {
 	workload := now.Workload(c.Input.Name)
 	workload.Pools = c.pools(now)
 	names, err := c.formerApps(ctx, e, now)
 	if err != nil {
-		return rollout.DataHistory{}, nil, err
+		return retained.DataHistory{}, nil, err
 	}
 	for _, s := range c.Services {
 		names = append(names, s.Want.App.Name)
@@ -50,7 +51,7 @@ func (c Change) readDataHistory(ctx context.Context, e *rollout.Engine, now Serv
 		workload.Apps = append(workload.Apps, inventory.App{Name: name})
 	}
 
-	past, err := e.ReadDataHistory(ctx, workload)
+	past, err := retained.On(e).ReadDataHistory(ctx, workload)
 	hasVolumes := slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return len(s.Want.App.Volumes) > 0 })
 	backupDecides := c.RestoresBackup && hasVolumes && len(past.Volumes) == 0 // the volumes and their history will come from the backup
 	if err != nil || backupDecides {
@@ -64,7 +65,7 @@ func (c Change) readDataHistory(ctx context.Context, e *rollout.Engine, now Serv
 		return past, nil, err
 	}
 
-	outside, err := e.ReadOutsideHistory(ctx, workload)
+	outside, err := retained.On(e).ReadOutsideHistory(ctx, workload)
 	if !hasData && len(outside.SharedPaths()) == 0 { // no destroyed stack has left data in shared storage
 		return past, nil, err
 	}

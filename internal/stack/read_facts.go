@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retained"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
@@ -50,8 +51,8 @@ func (f facts) upgrades() (all []upgrade) {
 type deployed struct {
 	services             Services
 	volumes              map[string]volume.Stored     // keyed by Incus name; without the per-replica volumes
-	dataHistory          rollout.DataHistory          // also lists the per-replica volumes
-	outsideHistory       *rollout.OutsideHistory      // nil unless the stack has data outside its volumes
+	dataHistory          retained.DataHistory         // also lists the per-replica volumes
+	outsideHistory       *retained.OutsideHistory     // nil unless the stack has data outside its volumes
 	copiedAtRestorePoint map[string]map[string]string // by volume and path: the digests of the copied files at the restore point to return to
 }
 

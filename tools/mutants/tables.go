@@ -167,8 +167,8 @@ var tables = []table{
 	{path: "internal/server/volume/folder_test.go", rules: []string{"folder.go Untouched FateOf"}},
 	{path: "internal/stack/request_files_test.go", rules: []string{"request_files.go isMountedWritable copiedAfter"}},
 	{path: "internal/guest/agent/folders_test.go", rules: []string{"folders.go Merge"}},
-	{path: "internal/rollout/history_outside_test.go", rules: []string{"history_outside.go writesOutside"}},
-	{path: "internal/rollout/history_test.go", rules: []string{"history.go writableCandidates"}},
+	{path: "internal/rollout/retained/history_outside_test.go", rules: []string{"history_outside.go writesOutside"}},
+	{path: "internal/rollout/retained/history_test.go", rules: []string{"history.go writableCandidates"}},
 	{path: "internal/server/plan/history_test.go", rules: []string{"history.go LastBuildOnData"}},
 	{path: "internal/rollout/follow/inheritor_test.go", rules: []string{"inheritor.go Choose incompatibility"}},
 	{path: "internal/rollout/follow/inherit_app_test.go", rules: []string{"inherit_app.go mayStartOnData addsReplicas decidingBuild lacksVolumesOf"}},
@@ -239,7 +239,7 @@ var tables = []table{
 	},
 
 	// A new name.
-	{path: "internal/rollout/rename_test.go", rules: []string{"rename.go classify obstacle"}},
+	{path: "internal/rollout/retained/rename_test.go", rules: []string{"rename.go classify obstacle"}},
 	{path: "internal/provider/workload/rename_test.go", rules: []string{"rename.go whyNotRenamed decide", "replacement.go checkRenamedClass"}},
 
 	// Other nodes.

@@ -13,7 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retained"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
@@ -201,7 +201,7 @@ func (s serverState) readLockedOwners(ctx context.Context, leases *lease.Leases)
 		}
 	}
 	for _, p := range s.profiles {
-		locked[rollout.OwnerOfHistory(s.project, p.Profile)] = false
+		locked[retained.OwnerOfHistory(s.project, p.Profile)] = false
 	}
 	delete(locked, "")
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retained"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
@@ -80,7 +80,7 @@ func (s serverState) volumeItems() (all []Item) {
 // The folders are listed in each workload's version history, which the provider stores in an Incus profile.
 func (s serverState) folderItems() (all []Item) {
 	for _, p := range s.profiles {
-		item := Item{Kind: "folder", Owner: rollout.OwnerOfHistory(s.project, p.Profile), Note: "in shared storage"}
+		item := Item{Kind: "folder", Owner: retained.OwnerOfHistory(s.project, p.Profile), Note: "in shared storage"}
 		if item.Owner == "" {
 			continue
 		}
@@ -129,7 +129,7 @@ func (s serverState) imageItems() (all []Item) {
 // instead of lease.DefaultProject.
 func (s serverState) profileItems() (all []Item) {
 	for _, p := range s.profiles {
-		item := Item{Kind: "profile", Name: p.Name, Owner: rollout.OwnerOfHistory(s.project, p.Profile), Note: "a lock"}
+		item := Item{Kind: "profile", Name: p.Name, Owner: retained.OwnerOfHistory(s.project, p.Profile), Note: "a lock"}
 		if p.Config[app.KeyHistory] != "" {
 			item.ProtectsData = true
 			item.Note = "the versions that have run on data outside volumes"

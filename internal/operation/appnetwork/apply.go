@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/firewall"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/links"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/addresses"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -39,7 +40,7 @@ func (n Network) withLock(ctx context.Context, action string, do func(context.Co
 	n.Engine = engine
 
 	// Put back any of the network's firewall rules that the server has lost. An error is ignored, because the next plan warns about them again.
-	_ = engine.RestoreRules(ctx, n.owner())
+	_ = firewall.On(engine).RestoreRules(ctx, n.owner())
 	state, err := n.read(ctx)
 	if err != nil {
 		return n.failure(action, err, nothingChanged)

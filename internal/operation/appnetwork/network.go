@@ -12,6 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/link"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/firewall"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/links"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/addresses"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
@@ -104,7 +105,7 @@ func (n Network) Read(ctx context.Context) (*Observed, error) {
 	set := n.linkSet(state)
 	linksAreOutdated := !set.IsUpToDate()
 	found.Drifted = linksAreOutdated && !shouldDeferLinkUpdate(set)
-	lostFirewallRules, warnings := n.Engine.LostRules(ctx, state.project, n.owner())
+	lostFirewallRules, warnings := firewall.On(n.Engine).LostRules(ctx, state.project, n.owner())
 	found.Warnings = warnings
 	if len(state.nodes.Offline()) > 0 { // only links can be repaired while a node is offline
 		return found, nil

@@ -112,8 +112,7 @@ func isHealthFailure(err error) bool {
 // start creates the sandbox's network, its volumes and the copies of the Apps that the group depends on (its upstreams), and then deploys the Apps.
 func (t *trial) start(ctx context.Context, fill Fill) ([]rollout.Result, error) {
 	e := *t.Engine
-	e.Leases = nil       // take no locks on the server; the caller holds the lock of the live group
-	e.WithoutLogs = true // the instances get no log volumes
+	e.Leases = nil // take no locks on the server; the caller holds the lock of the live group
 	e.Instances().Log(ctx, "create the sandbox "+t.name, app.StepLogFields())
 
 	layout, err := t.layout()

@@ -20,6 +20,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/diagnose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
@@ -258,7 +259,7 @@ func (r *Resource) healthWarnings(ctx context.Context, c stack.Change, memory st
 
 		poolWarnings.Append(r.Connection.FullPools(ctx, before.Observed)...)
 		if !s.Plan.ChangesInstances() && !s.IsStopped() {
-			found := r.Connection.Reader.HealthWarnings(ctx, before.Observed)
+			found := diagnose.On(r.Connection.Reader).HealthWarnings(ctx, before.Observed)
 			warnings = append(warnings, found...)
 			needsCheck[s.Want.App.Name] = len(found) == 0 && s.Plan.Empty() && !before.Ended
 		}
@@ -269,7 +270,7 @@ func (r *Resource) healthWarnings(ctx context.Context, c stack.Change, memory st
 		w, _ := c.Inspect(ctx, r.Connection.Reader, r.Connection.Client) // even after an error, w may contain some services
 		for _, want := range w.Deployment.Services {
 			if needsCheck[want.App.Name] {
-				warnings = append(warnings, r.Connection.Engine.WarnIfUnhealthy(ctx, stack.ServiceKind, want.DesiredState)...)
+				warnings = append(warnings, diagnose.On(r.Connection.Engine).WarnIfUnhealthy(ctx, stack.ServiceKind, want.DesiredState)...)
 			}
 		}
 	}

@@ -18,7 +18,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/diagnose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/firewall"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retained"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
@@ -46,7 +49,7 @@ func (o *stackWorkload) Refresh(ctx context.Context) (saved any, diags diag.Diag
 	// The stack is gone only if neither its instances nor its network exist. In that case, also warn about its volumes that have disappeared.
 	if o.memory.Services.Empty() {
 		if exists, err := m.network(o.Connection.Project).Exists(ctx, o.Connection.Client); err == nil && !exists {
-			return nil, append(diags, outcome.Warnings(noun, m.Name.ValueString(), app.GoneVolumes(reader.GoneVolumes(ctx, previousInstances)))...)
+			return nil, append(diags, outcome.Warnings(noun, m.Name.ValueString(), app.GoneVolumes(retained.On(&reader).GoneVolumes(ctx, previousInstances)))...)
 		}
 	}
 
@@ -57,7 +60,7 @@ func (o *stackWorkload) Refresh(ctx context.Context) (saved any, diags diag.Diag
 		diags.Append(outcome.Warnings(noun, m.Name.ValueString(), stack.MissingSockets(project, m.Name.ValueString()))...)
 	}
 	for _, s := range o.memory.Services {
-		o.Connection.Reader.MarkUnhealthy(ctx, s.Observed)
+		diagnose.On(o.Connection.Reader).MarkUnhealthy(ctx, s.Observed)
 	}
 	diags.Append(o.refreshTags(ctx)...)
 	return m, append(diags, saveMemory(ctx, o.private, o.memory)...)
@@ -66,7 +69,7 @@ func (o *stackWorkload) Refresh(ctx context.Context) (saved any, diags diag.Diag
 // checkFirewallRules warns if the stack's rules are missing from the server's firewall, and marks the network as drifted so that the next apply
 // restores them. The network is not marked while a node is offline, because Incus cannot change a bridge then.
 func (o *stackWorkload) checkFirewallRules(ctx context.Context, m *model, project inventory.Project) diag.Diagnostics {
-	missingRules, warnings := o.Connection.Reader.LostRules(ctx, project, m.Name.ValueString())
+	missingRules, warnings := firewall.On(o.Connection.Reader).LostRules(ctx, project, m.Name.ValueString())
 	if len(missingRules) > 0 && len(o.memory.Cluster.Offline()) == 0 {
 		m.NetworkStatus = types.StringValue(replica.Drifted)
 	}

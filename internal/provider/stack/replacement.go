@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retained"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
@@ -55,7 +56,7 @@ func (r *Resource) problemsAsUpdate(ctx context.Context, creation stack.Change, 
 		return nil, err
 	}
 	// Take into account the images that the existing stack keeps on the server.
-	reader, err := r.Connection.Reader.WithKeptImages(ctx, existing.Workload(name))
+	reader, err := retained.On(r.Connection.Reader).WithKeptImages(ctx, existing.Workload(name))
 	if err != nil {
 		return nil, err
 	}

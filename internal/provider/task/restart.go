@@ -45,7 +45,7 @@ func (r Runner) Restart(ctx context.Context, name string, services []string) (ro
 
 	var result rollout.RestartResult
 	err = r.withLockedApp(ctx, t, func(ctx context.Context, e *rollout.Engine, want plan.Request) (err error) {
-		result, err = e.Restart(ctx, want)
+		result, err = e.Restart(ctx, want, nil)
 		return err
 	})
 	return result, err

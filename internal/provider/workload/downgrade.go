@@ -8,6 +8,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retained"
 )
 
 // When a plan rejects a downgrade, data from the older version may still exist on the server. This file finds that data, and tells the user how to return
@@ -26,7 +27,7 @@ func (p *Planning) downgradeAdvice(ctx context.Context) string {
 
 // keptVolumesAdvice points to the volumes that an earlier upgrade has replaced and kept, if the requested version can use them without an upgrade.
 func (p *Planning) keptVolumesAdvice(ctx context.Context) string {
-	volumes, _ := p.Connection.Reader.ReplacedVolumes(ctx, p.seen) // the advice is optional, so an error is ignored
+	volumes, _ := retained.On(p.Connection.Reader).ReplacedVolumes(ctx, p.seen) // the advice is optional, so an error is ignored
 	var kept []string
 	for _, v := range volumes {
 		dataVersion := v.Config[app.KeyVersion]

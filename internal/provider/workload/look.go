@@ -12,6 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/diagnose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -136,7 +137,7 @@ func (p *Planning) audit(ctx context.Context) diag.Diagnostics {
 	if !p.Connection.Known() || p.Assumed || !want.HasImage(p.PriorDraft.Want.App.Image) {
 		return nil
 	}
-	return outcome.Warnings(p.Noun, want.App.Name, p.Connection.Reader.Audit(ctx, p.seen))
+	return outcome.Warnings(p.Noun, want.App.Name, diagnose.On(p.Connection.Reader).Audit(ctx, p.seen))
 }
 
 // troubles returns the warnings about instances that keep crashing or are unhealthy, and about their pools.
@@ -146,9 +147,9 @@ func (p *Planning) troubles(ctx context.Context) diag.Diagnostics {
 		return nil
 	}
 	want := p.Draft.Want
-	all := p.Connection.Reader.HealthWarnings(ctx, p.seen)
+	all := diagnose.On(p.Connection.Reader).HealthWarnings(ctx, p.seen)
 	if len(all) == 0 && p.Plan.Empty() && p.Connection.ChecksHealth {
-		all = p.Connection.Engine.WarnIfUnhealthy(ctx, p.Draft.Renderer, want.DesiredState)
+		all = diagnose.On(p.Connection.Engine).WarnIfUnhealthy(ctx, p.Draft.Renderer, want.DesiredState)
 	}
 	return append(outcome.Warnings(p.Noun, want.App.Name, all), p.Connection.FullPools(ctx, p.seen)...)
 }

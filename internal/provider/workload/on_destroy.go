@@ -12,6 +12,8 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
 	"github.com/hashicorp/terraform-plugin-framework/tfsdk"
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retained"
 )
 
 // This file maintains the computed attribute on_destroy, which tells the user what a destroy would delete. A warning can't do that, because Terraform
@@ -58,7 +60,7 @@ func (r *Lifecycle) effectsOfDestroy(ctx context.Context, name string) (string, 
 		return deletesNoVolume, nil
 	}
 
-	toDelete, err := r.Connection.Reader.VolumesToDelete(ctx, name)
+	toDelete, err := retained.On(r.Connection.Reader).VolumesToDelete(ctx, name)
 	if err != nil {
 		return deletesInstances + "; deletes the DATA of any volume that has had retain = false", err
 	}
@@ -79,7 +81,7 @@ func (r *Lifecycle) checkOnDestroy(ctx context.Context, name string, state *tfsd
 		return nil
 	}
 
-	toDelete, _ := r.Connection.Engine.VolumesToDelete(ctx, name) // the destroy reads them too, and reports the error
+	toDelete, _ := retained.On(r.Connection.Engine).VolumesToDelete(ctx, name) // the destroy reads them too, and reports the error
 	unlisted := slices.DeleteFunc(slices.Clone(toDelete), func(volume string) bool { return slices.Contains(strings.Split(list, ", "), volume) })
 	if len(unlisted) == 0 {
 		return nil

@@ -14,6 +14,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/diagnose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/firewall"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retained"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
@@ -54,10 +57,10 @@ func (o *opened) Refresh(ctx context.Context) (saved any, diags diag.Diagnostics
 		c.Class = types.StringValue(class.String())
 	}
 	c.ID = types.StringValue(o.Connection.Project + "/" + name)
-	o.Connection.Reader.MarkUnhealthy(ctx, now)
-	diags.Append(outcome.Warnings(o.Noun, name, o.Connection.Engine.MarkFaults(ctx, now))...)
+	diagnose.On(o.Connection.Reader).MarkUnhealthy(ctx, now)
+	diags.Append(outcome.Warnings(o.Noun, name, diagnose.On(o.Connection.Engine).MarkFaults(ctx, now))...)
 	diags.Append(outcome.Warnings(o.Noun, name, o.Connection.Engine.MarkUnguarded(ctx, d.Want.DesiredState, now))...)
-	lost, warnings := o.Connection.Reader.LostRules(ctx, now.Project, name)
+	lost, warnings := firewall.On(o.Connection.Reader).LostRules(ctx, now.Project, name)
 	for _, l := range lost {
 		if _, i := now.Find(l.Instance); i != nil {
 			i.LacksRules = true
@@ -87,7 +90,7 @@ func (o *opened) warnOfGoneVolumes(ctx context.Context, now inventory.App) diag.
 			former = append(former, r.Active)
 		}
 	}
-	return outcome.Warnings(o.Noun, now.Name, app.GoneVolumes(o.Connection.Reader.GoneVolumes(ctx, former)))
+	return outcome.Warnings(o.Noun, now.Name, app.GoneVolumes(retained.On(o.Connection.Reader).GoneVolumes(ctx, former)))
 }
 
 // recall returns the result of the last refresh from private state. If it is missing, recall derives it from the attributes.
@@ -136,7 +139,7 @@ func (r *Resource) gone(ctx context.Context, state Model, d *Draft, now inventor
 			diags.AddWarning("Instance is no longer managed", fmt.Sprintf("Instance %q in project %q no longer has the provider's configuration keys (user.homelab-ops.*). It no longer belongs to App %q, but is not deleted. If you don't need it, delete it with `incus delete`.", instance, r.Connection.Project, name))
 		}
 	}
-	left, err := r.Connection.Engine.Orphans(ctx, now)
+	left, err := retained.On(r.Connection.Engine).Orphans(ctx, now)
 	if err != nil {
 		diags.Append(r.Connection.Diagnose(ctx, fmt.Sprintf("check for remaining volumes of %s %q", r.noun, name), err))
 		return false, diags

@@ -15,7 +15,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retained"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
@@ -23,7 +23,7 @@ import (
 // old name. The user decides about them with renamed_from: the old name moves the data to the new name, and "" starts without it. If there is data and
 // renamed_from is not set, the plan fails.
 //
-// A rollout.RenamingState (onServer) describes what the server has under both names. A rename is due (IsDue) if the old name has something to move and the
+// A retained.RenamingState (onServer) describes what the server has under both names. A rename is due (IsDue) if the old name has something to move and the
 // new name has no volumes. Besides volumes, there may be a history to move: for data outside volumes, such as a folder of the server, the provider records
 // under the workload's name which image builds have run on that data.
 //
@@ -43,12 +43,12 @@ func RenamedFromAttribute() schema.Attribute {
 }
 
 // newRenaming describes the rename from the name from to the name in to, which is a configuration, a plan or a state.
-func (r *Base) newRenaming(from string, to tftypes.Value) rollout.Renaming {
+func (r *Base) newRenaming(from string, to tftypes.Value) retained.Renaming {
 	pools := []string{stringAttribute(to, "storage_pool")}
 	for _, v := range attributesOf(attributesOf(to)["volumes"]) {
 		pools = append(pools, stringAttribute(v, "pool"))
 	}
-	return rollout.Renaming{From: from, To: stringAttribute(to, "name"), IsStack: r.noun == "stack", Pools: pools}
+	return retained.Renaming{From: from, To: stringAttribute(to, "name"), IsStack: r.noun == "stack", Pools: pools}
 }
 
 // warnOfPossibleRename warns if a plan destroys a workload that has data and creates a workload that has none. The user may have meant a rename, because
@@ -64,7 +64,7 @@ func (r *Base) warnOfPossibleRename(ctx context.Context, dropped, added []connec
 			if from.Kind != kind || to.Kind != kind {
 				continue
 			}
-			onServer, err := r.Connection.Reader.ReadRenaming(ctx, rollout.Renaming{From: from.Name, To: to.Name, IsStack: kind == "stack"})
+			onServer, err := retained.On(r.Connection.Reader).ReadRenaming(ctx, retained.Renaming{From: from.Name, To: to.Name, IsStack: kind == "stack"})
 			hasSharedStorage := onServer.SharedFolder != ""
 			hasVolumes := len(onServer.ToRename) > 0 || hasSharedStorage
 			if err == nil && onServer.IsDue() && hasVolumes { // an error only costs this warning
@@ -115,7 +115,7 @@ func (r *Lifecycle) planRenaming(ctx context.Context, req resource.ModifyPlanReq
 		return
 	}
 
-	onServer, err := r.Connection.Reader.ReadRenaming(ctx, renaming)
+	onServer, err := retained.On(r.Connection.Reader).ReadRenaming(ctx, renaming)
 	if err != nil {
 		resp.Diagnostics.Append(r.Connection.Diagnose(ctx, fmt.Sprintf("find the data of %s %q", r.noun, renaming.From), err))
 		return
@@ -158,7 +158,7 @@ type renameRequest struct {
 //   - The new name has volumes of its own: nothing is moved. That is an error if the plan destroys the old workload.
 //   - renamed_from is the old name: the data is moved, unless whyNotRenamed finds an obstacle, which is an error.
 //   - renamed_from is anything else, or unset: an error, because the data would stay behind without the user having asked for that.
-func (w renameRequest) decide(noun string, r rollout.Renaming, onServer rollout.RenamingState) (takesData bool, diags diag.Diagnostics) {
+func (w renameRequest) decide(noun string, r retained.Renaming, onServer retained.RenamingState) (takesData bool, diags diag.Diagnostics) {
 	const withoutData = "The renamed resource starts without data"
 	if len(onServer.NotRetained) > 0 && w.destroysOld { // the old name has volumes with retain = false
 		diags.AddWarning(withoutData, fmt.Sprintf("%s %q doesn't get %s, which the destroy deletes. "+
@@ -186,7 +186,7 @@ func startsEmpty(config tftypes.Value) bool {
 }
 
 // whyNotRenamed returns why a workload can't get its new name, or "" if it can. destroysOld and isConfirmed have the same meaning as in renameRequest.
-func whyNotRenamed(r rollout.Renaming, onServer rollout.RenamingState, destroysOld, isConfirmed bool) string {
+func whyNotRenamed(r retained.Renaming, onServer retained.RenamingState, destroysOld, isConfirmed bool) string {
 	if onServer.SharedFolder != "" && destroysOld { // the old instances use a folder in shared storage
 		return fmt.Sprintf("its shared volumes are in %s, which has the old name. Destroy the stack, which keeps its data. "+
 			"Then rename that folder, and apply with renamed_from = %q.", onServer.SharedFolder, r.From)
@@ -280,7 +280,7 @@ func (r *Lifecycle) checkUnplannedName(ctx context.Context, s Succession, state 
 		return nil
 	}
 
-	onServer, err := r.Connection.Engine.ReadRenaming(ctx, renaming)
+	onServer, err := retained.On(r.Connection.Engine).ReadRenaming(ctx, renaming)
 	const destroysOld = true
 	if why := whyNotRenamed(renaming, onServer, destroysOld, s.TakesOverData); err == nil && why != "" {
 		diags.Append(outcome.Refusal("%s %q: %s\n\nNothing was changed.", r.Noun, s.NewName, why))

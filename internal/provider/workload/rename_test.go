@@ -6,12 +6,12 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retained"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
 func TestWhenANewNameIsRefused(t *testing.T) {
-	type state = rollout.RenamingState
+	type state = retained.RenamingState
 	one := []volume.Stored{{}}
 	running := []string{"web-g0"}
 
@@ -36,7 +36,7 @@ func TestWhenANewNameIsRefused(t *testing.T) {
 		{what: "both names have data", state: state{ToRename: one, Conflicting: one}, replaces: true, consents: true, want: "the earlier data of this name"},
 		{what: "renamed_from is left over", state: state{ToRename: one, Conflicting: one, OldInstances: running}, consents: true},
 	} {
-		got := whyNotRenamed(rollout.Renaming{From: "web", To: "blog"}, c.state, c.replaces, c.consents)
+		got := whyNotRenamed(retained.Renaming{From: "web", To: "blog"}, c.state, c.replaces, c.consents)
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q", c.what, got, c.want)
 		}
@@ -44,7 +44,7 @@ func TestWhenANewNameIsRefused(t *testing.T) {
 }
 
 func TestWhichNewNameGetsTheData(t *testing.T) {
-	type state = rollout.RenamingState
+	type state = retained.RenamingState
 	one, doomed := []volume.Stored{{}}, []string{"web-0-cache"}
 
 	for _, c := range []struct {
@@ -66,7 +66,7 @@ func TestWhichNewNameGetsTheData(t *testing.T) {
 		},
 		{"such a volume without a destroy", renameRequest{isConfirmed: true}, state{ToRename: one, NotRetained: doomed}, true, ""},
 	} {
-		takesData, diags := c.wish.decide("App", rollout.Renaming{From: "web", To: "blog"}, c.state)
+		takesData, diags := c.wish.decide("App", retained.Renaming{From: "web", To: "blog"}, c.state)
 		if takesData != c.takesData || (len(diags) == 0) != (c.says == "") || !strings.Contains(fmt.Sprint(diags), c.says) {
 			t.Errorf("%s: got %t, %v", c.what, takesData, diags)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retained"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
@@ -82,5 +83,5 @@ func (p *Planning) withKeptImages(ctx context.Context, observed inventory.App, b
 	}
 
 	imageOf := func(*inventory.Instance) string { return before.image }
-	return p.Connection.Reader.WithKeptImages(ctx, rollout.Workload{Name: a.Name, Apps: []inventory.App{observed}, ImageOf: imageOf})
+	return retained.On(p.Connection.Reader).WithKeptImages(ctx, retained.Workload{Name: a.Name, Apps: []inventory.App{observed}, ImageOf: imageOf})
 }

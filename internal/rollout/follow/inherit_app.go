@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retained"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
@@ -108,8 +109,8 @@ func (h dataHistory) howToStartEmpty() string {
 
 // dataHistory holds the records of which builds have run on the data that an App will use.
 type dataHistory struct {
-	volumes []volume.Stored        // the App's existing volumes, whose tags hold their history
-	outside rollout.OutsideHistory // the history of data outside these volumes, such as in host folders or upstream Apps
+	volumes []volume.Stored         // the App's existing volumes, whose tags hold their history
+	outside retained.OutsideHistory // the history of data outside these volumes, such as in host folders or upstream Apps
 }
 
 // lacksVolumesOf reports whether the App is configured with volumes, but none of them exists yet.
@@ -119,13 +120,13 @@ func (h dataHistory) lacksVolumesOf(a renderer.App) bool {
 
 // readDataHistory reads the history of the App's volumes and, if the App can write anywhere else, the history of that outside data.
 func readDataHistory(ctx context.Context, e *rollout.Engine, a renderer.App) (history dataHistory, err error) {
-	w := rollout.Workload{Name: a.Name, Apps: []inventory.App{{Name: a.Name}}, Pools: []string{a.StoragePool}}
+	w := retained.Workload{Name: a.Name, Apps: []inventory.App{{Name: a.Name}}, Pools: []string{a.StoragePool}}
 	for _, v := range a.Volumes {
 		w.Pools = append(w.Pools, v.Pool)
 	}
 
 	if len(a.Volumes) > 0 {
-		found, err := e.ReadDataHistory(ctx, w)
+		found, err := retained.On(e).ReadDataHistory(ctx, w)
 		if err != nil {
 			return history, err
 		}
@@ -137,7 +138,7 @@ func readDataHistory(ctx context.Context, e *rollout.Engine, a renderer.App) (hi
 	if err != nil || !hasDataOutside {
 		return history, err
 	}
-	history.outside, err = e.ReadOutsideHistory(ctx, w)
+	history.outside, err = retained.On(e).ReadOutsideHistory(ctx, w)
 	return history, err
 }
 

@@ -57,7 +57,7 @@ type Startup struct {
 	// Pages is used in a sandbox, where an isolated instance starts on a copy of another instance's data. It holds the HTTP responses of that other
 	// instance, with which the responses of the first replica are compared.
 	Pages page.Pages
-	// IsSandboxed is set if the instances can't reach anything outside their group.
+	// IsSandboxed is set if the instances can't reach anything outside their group. They get no log volumes.
 	IsSandboxed bool
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/links"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retained"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
@@ -185,8 +186,8 @@ func (s Stack) layoutAfter(results []rollout.Result, applyErr error) network.Lay
 
 // RecordNames tags the volumes of a stack with their Docker names, so that the stack can find them after it is renamed. named maps each Docker name to the
 // name of the Incus volume.
-func RecordNames(ctx context.Context, e *rollout.Engine, w rollout.Workload, named map[string]string) error {
-	past, err := e.ReadDataHistory(ctx, w) // only needed for its list of the stack's volumes
+func RecordNames(ctx context.Context, e *rollout.Engine, w retained.Workload, named map[string]string) error {
+	past, err := retained.On(e).ReadDataHistory(ctx, w) // only needed for its list of the stack's volumes
 	for dockerName, name := range named {
 		if at := slices.IndexFunc(past.Volumes, func(v volume.Stored) bool { return v.Name == name }); at >= 0 {
 			err = errors.Join(err, e.Volumes(nil).Tag(ctx, past.Volumes[at], map[string]string{app.KeyDockerName: dockerName}))

@@ -1,4 +1,4 @@
-package rollout
+package retained
 
 import (
 	"cmp"
@@ -81,14 +81,14 @@ type DataHistory struct {
 }
 
 // ReadDataHistory reads a workload's volumes and their history. It returns an error if a rename of the volumes is unfinished.
-func (e *Engine) ReadDataHistory(ctx context.Context, w Workload) (past DataHistory, err error) {
-	past.Volumes, err = e.dataVolumes(ctx, w)
+func (store Store) ReadDataHistory(ctx context.Context, w Workload) (past DataHistory, err error) {
+	past.Volumes, err = store.dataVolumes(ctx, w)
 	past.History = w.UpdateHistory(volume.NewestHistory(past.Volumes))
 	return past, cmp.Or(err, checkRenamed(past.Volumes))
 }
 
 // dataVolumes returns the managed volumes that hold the workload's current data.
-func (e *Engine) dataVolumes(ctx context.Context, w Workload) ([]volume.Stored, error) {
+func (store Store) dataVolumes(ctx context.Context, w Workload) ([]volume.Stored, error) {
 	var names []string
 	pools := slices.Clone(w.Pools)
 	for _, a := range w.Apps {
@@ -100,30 +100,30 @@ func (e *Engine) dataVolumes(ctx context.Context, w Workload) ([]volume.Stored, 
 	if w.IsStack {
 		stack = w.Name
 	}
-	return e.Volumes(nil).DataVolumes(ctx, pools, stack, names)
+	return store.engine.Volumes(nil).DataVolumes(ctx, pools, stack, names)
 }
 
 // RecordBuilds stores the builds that run now in the history of the workload's data. If complete is true, the workload has no services other than
 // the running ones, and any other service in the history is marked as removed.
-func (e *Engine) RecordBuilds(ctx context.Context, w Workload, complete bool) error {
+func (store Store) RecordBuilds(ctx context.Context, w Workload, complete bool) error {
 	hasMounts := slices.ContainsFunc(w.instancesOnData(), func(i *inventory.Instance) bool { return len(i.Mounts) > 0 })
 	if !hasMounts && !w.writesOutside(nil) { // the workload has no data, neither in volumes nor elsewhere
 		return nil
 	}
 
-	volumes, err := e.dataVolumes(ctx, w)
+	volumes, err := store.dataVolumes(ctx, w)
 	if err != nil {
 		return err
 	}
-	outside, err := e.ReadOutsideHistory(ctx, w)
+	outside, err := store.ReadOutsideHistory(ctx, w)
 	if err != nil {
 		return err
 	}
 
 	now := w.nextHistory(volume.NewestHistory(volumes).OrNewer(outside.History), complete)
-	err = e.writeVolumeHistory(ctx, w, volumes, now)
+	err = store.writeVolumeHistory(ctx, w, volumes, now)
 	if w.writesOutside(volumes) {
-		err = errors.Join(err, e.writeOutsideHistory(ctx, w, outside, now))
+		err = errors.Join(err, store.writeOutsideHistory(ctx, w, outside, now))
 	}
 	return err
 }
@@ -144,7 +144,7 @@ func (w Workload) nextHistory(before plan.History, complete bool) plan.History {
 }
 
 // writeVolumeHistory stores the history on each volume that one of the workload's instances mounts.
-func (e *Engine) writeVolumeHistory(ctx context.Context, w Workload, volumes []volume.Stored, now plan.History) (err error) {
+func (store Store) writeVolumeHistory(ctx context.Context, w Workload, volumes []volume.Stored, now plan.History) (err error) {
 	instances := w.instancesOnData()
 	for _, v := range volumes {
 		index := slices.IndexFunc(instances, func(i *inventory.Instance) bool { return mountsVolume(i, v) })
@@ -157,7 +157,7 @@ func (e *Engine) writeVolumeHistory(ctx context.Context, w Workload, volumes []v
 			h = plan.ParseHistory(v.Config).With(plan.BuildOf(instances[index], w.ImageOf(instances[index])))
 			h.Serial = now.Serial
 		}
-		err = errors.Join(err, e.Volumes(nil).Tag(ctx, v, map[string]string{app.KeyHistory: h.String()}))
+		err = errors.Join(err, store.engine.Volumes(nil).Tag(ctx, v, map[string]string{app.KeyHistory: h.String()}))
 	}
 	return err
 }

@@ -1,4 +1,4 @@
-package rollout
+package retained
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
@@ -22,7 +23,7 @@ import (
 func (w Workload) imageOwner() string { return strings.ToLower(w.noun()) + "-" + w.Name }
 
 // RunningImages returns the downloaded images of a workload's instances, if the server still has them.
-func (e *Engine) RunningImages(ctx context.Context, w Workload) (all []image.Kept, err error) {
+func (store Store) RunningImages(ctx context.Context, w Workload) (all []image.Kept, err error) {
 	for _, i := range w.activeInstances() {
 		name := w.ImageOf(i)
 		isListed := slices.ContainsFunc(all, func(k image.Kept) bool { return k.Fingerprint == i.Tags.Image && k.Image == name })
@@ -31,47 +32,41 @@ func (e *Engine) RunningImages(ctx context.Context, w Workload) (all []image.Kep
 			continue
 		}
 
-		found, err := e.Incus.GetImage(ctx, i.Tags.Image)
+		found, err := store.engine.Incus.GetImage(ctx, i.Tags.Image)
 		if errors.Is(err, incus.ErrNotFound) {
 			continue
 		}
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, e.images([]string{found.Architecture}).KeptOf(ctx, i, name))
+		all = append(all, store.engine.Images([]string{found.Architecture}).KeptOf(ctx, i, name))
 	}
 	return all, nil
 }
 
 // WithKeptImages returns an engine that can use a workload's running and kept images without contacting a registry.
-func (e *Engine) WithKeptImages(ctx context.Context, w Workload) (*Engine, error) {
-	running, err := e.RunningImages(ctx, w)
+func (store Store) WithKeptImages(ctx context.Context, w Workload) (*rollout.Engine, error) {
+	running, err := store.RunningImages(ctx, w)
 	if err != nil {
-		return e, err
+		return store.engine, err
 	}
-	kept, err := e.images(nil).KeptFor(ctx, w.imageOwner()) // nil: no architectures, because no image has to be chosen
+	kept, err := store.engine.Images(nil).KeptFor(ctx, w.imageOwner()) // nil: no architectures, because no image has to be chosen
 	if err != nil {
-		return e, fmt.Errorf("could not list the aliases of images: %w", err)
+		return store.engine, fmt.Errorf("could not list the aliases of images: %w", err)
 	}
 
-	with := *e
-	with.kept = slices.Concat(running, kept)
-	if e.Registry != nil {
-		// This registry client knows the configuration of these images, even if the registry is unreachable.
-		with.Registry = e.Registry.Knowing(image.KnownConfigs(with.kept, e.Remotes))
-	}
-	return &with, nil
+	return store.engine.WithImages(slices.Concat(running, kept)), nil
 }
 
 // FetchImages downloads the images of a workload that has not been created yet.
-func (e *Engine) FetchImages(ctx context.Context, wanted []image.Wanted) (all []image.Kept, err error) {
-	server, err := e.Incus.GetServer(ctx)
+func (store Store) FetchImages(ctx context.Context, wanted []image.Wanted) (all []image.Kept, err error) {
+	server, err := store.engine.Incus.GetServer(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	for _, want := range wanted {
-		found, err := e.images(server.Environment.Architectures).Fetch(ctx, want)
+		found, err := store.engine.Images(server.Environment.Architectures).Fetch(ctx, want)
 		if err != nil {
 			return nil, err
 		}
@@ -82,19 +77,10 @@ func (e *Engine) FetchImages(ctx context.Context, wanted []image.Wanted) (all []
 	return all, nil
 }
 
-// FindImage returns the image for a temporary container, and downloads it if necessary.
-func (e *Engine) FindImage(ctx context.Context, need image.Need) (image.Image, error) {
-	server, err := e.Incus.GetServer(ctx)
-	if err != nil {
-		return image.Image{}, err
-	}
-	return e.images(server.Environment.Architectures).Find(ctx, need)
-}
-
 // KeepImages protects images from deletion until the workload is created and calls ReleaseImages.
-func (e *Engine) KeepImages(ctx context.Context, w Workload, all []image.Kept) error {
+func (store Store) KeepImages(ctx context.Context, w Workload, all []image.Kept) error {
 	for _, k := range all {
-		err := retry.WhileTemporary(ctx, e.Clock, func() error { return e.images(nil).Keep(ctx, w.imageOwner(), k) })
+		err := retry.WhileTemporary(ctx, store.engine.Clock, func() error { return store.engine.Images(nil).Keep(ctx, w.imageOwner(), k) })
 		if err != nil && !errors.Is(err, incus.ErrForbidden) { // a client that may not keep the image can't delete it either
 			return fmt.Errorf("could not keep image %s: %w", k.Image, err)
 		}
@@ -102,14 +88,15 @@ func (e *Engine) KeepImages(ctx context.Context, w Workload, all []image.Kept) e
 	return nil
 }
 
-// ReleaseImages undoes KeepImages. It must be called on an engine returned by WithKeptImages.
-func (e *Engine) ReleaseImages(ctx context.Context, w Workload) error {
-	return e.images(nil).Release(ctx, w.imageOwner(), e.kept)
+// ReleaseImages undoes KeepImages. The store must be on an engine from WithKeptImages.
+func (store Store) ReleaseImages(ctx context.Context, w Workload) error {
+	images := store.engine.Images(nil)
+	return images.Release(ctx, w.imageOwner(), images.Kept)
 }
 
 // RetainsData reports whether any of the workload's data would remain after its instances are destroyed.
-func (e *Engine) RetainsData(ctx context.Context, w Workload) (bool, error) {
-	volumes, err := e.dataVolumes(ctx, w)
+func (store Store) RetainsData(ctx context.Context, w Workload) (bool, error) {
+	volumes, err := store.dataVolumes(ctx, w)
 	return slices.ContainsFunc(volumes, isRetained) || w.writesOutside(volumes), err
 }
 

@@ -1,4 +1,4 @@
-package rollout
+package retained
 
 import (
 	"context"
@@ -32,14 +32,14 @@ func (h OutsideHistory) HowToForget() string {
 }
 
 // ReadOutsideHistory returns the stored history of a workload's data outside its volumes.
-func (e *Engine) ReadOutsideHistory(ctx context.Context, w Workload) (OutsideHistory, error) {
-	if e.Leases == nil {
+func (store Store) ReadOutsideHistory(ctx context.Context, w Workload) (OutsideHistory, error) {
+	if store.engine.Leases == nil {
 		return OutsideHistory{}, nil
 	}
 
-	project := e.reader().Project()
+	project := store.engine.Project()
 	name := w.historyProfile(project)
-	text, lockProject, err := e.Leases.ReadNote(ctx, project, name)
+	text, lockProject, err := store.engine.Leases.ReadNote(ctx, project, name)
 	return OutsideHistory{History: plan.ParseHistory(map[string]string{app.KeyHistory: text}), Project: lockProject, Profile: name}, err
 }
 
@@ -94,13 +94,13 @@ func (w Workload) writesOutside(managed []volume.Stored) bool {
 }
 
 // writeOutsideHistory stores now as the workload's OutsideHistory, unless it equals the stored history, before.
-func (e *Engine) writeOutsideHistory(ctx context.Context, w Workload, before OutsideHistory, now plan.History) error {
-	if e.Leases == nil || now.String() == before.String() {
+func (store Store) writeOutsideHistory(ctx context.Context, w Workload, before OutsideHistory, now plan.History) error {
+	if store.engine.Leases == nil || now.String() == before.String() {
 		return nil
 	}
 
-	project := e.reader().Project()
-	return e.Leases.WriteNote(ctx, project, before.Project, lease.Note{
+	project := store.engine.Project()
+	return store.engine.Leases.WriteNote(ctx, project, before.Project, lease.Note{
 		Name: before.Profile, Text: now.String(),
 		Description: fmt.Sprintf("homelabops: the builds that have last run on the data of %s %s in project %s", w.noun(), w.Name, project),
 	})

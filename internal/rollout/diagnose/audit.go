@@ -1,4 +1,4 @@
-package rollout
+package diagnose
 
 import (
 	"cmp"
@@ -15,7 +15,7 @@ const auditTimeout = 15 * time.Second
 
 // Audit warns about known weaknesses of a deployed App with several replicas, such as a software release that can lose data; see renderer.Auditor.
 // It inspects one running instance for each image.
-func (e *Engine) Audit(ctx context.Context, a inventory.App) (warnings app.Warnings) {
+func (d Diagnoser) Audit(ctx context.Context, a inventory.App) (warnings app.Warnings) {
 	if len(a.Replicas) < 2 {
 		return nil
 	}
@@ -24,11 +24,11 @@ func (e *Engine) Audit(ctx context.Context, a inventory.App) (warnings app.Warni
 
 	auditedImages := map[string]bool{}
 	for _, i := range a.Instances() {
-		kind, _ := e.Types.Get(cmp.Or(i.Tags.Type, a.Type)) // an unknown App type is no Auditor, and is skipped
+		kind, _ := d.engine.Types.Get(cmp.Or(i.Tags.Type, a.Type)) // an unknown App type is no Auditor, and is skipped
 		auditor, ok := kind.(renderer.Auditor)
 		if ok && i.Running() && !auditedImages[i.Tags.Image] {
 			auditedImages[i.Tags.Image] = true
-			warnings.Add(auditor.Audit(ctx, e.Instances(), i.Name)...)
+			warnings.Add(auditor.Audit(ctx, d.engine.Instances(), i.Name)...)
 		}
 	}
 	return warnings

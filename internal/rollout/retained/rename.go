@@ -1,4 +1,4 @@
-package rollout
+package retained
 
 import (
 	"cmp"
@@ -136,12 +136,12 @@ func (r Renaming) withNewPrefix(name string) string {
 }
 
 // ReadRenaming reads the progress of a Renaming from the server, and checks for obstacles.
-func (e *Engine) ReadRenaming(ctx context.Context, r Renaming) (RenamingState, error) {
-	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
+func (store Store) ReadRenaming(ctx context.Context, r Renaming) (RenamingState, error) {
+	project, err := inventory.ReadProject(ctx, store.engine.Incus, inventory.NoStates)
 	if err != nil {
 		return RenamingState{}, err
 	}
-	all, err := e.Volumes(r.Pools).Named(ctx, project.Pools(), volume.NamesOf(r.From, r.To))
+	all, err := store.engine.Volumes(r.Pools).Named(ctx, project.Pools(), volume.NamesOf(r.From, r.To))
 	if err != nil {
 		return RenamingState{}, err
 	}
@@ -169,11 +169,11 @@ func (e *Engine) ReadRenaming(ctx context.Context, r Renaming) (RenamingState, e
 	}
 
 	// The field Project of an OutsideHistory is empty if no history is stored.
-	old, err := e.ReadOutsideHistory(ctx, Workload{Name: r.From, IsStack: r.IsStack})
+	old, err := store.ReadOutsideHistory(ctx, Workload{Name: r.From, IsStack: r.IsStack})
 	if err != nil || old.Project == "" {
 		return s, err
 	}
-	present, err := e.ReadOutsideHistory(ctx, Workload{Name: r.To, IsStack: r.IsStack})
+	present, err := store.ReadOutsideHistory(ctx, Workload{Name: r.To, IsStack: r.IsStack})
 	s.HasHistory = present.Project == ""
 	return s, err
 }
@@ -189,8 +189,8 @@ func (s RenamingState) isMountedBy(raw incus.Instance) bool {
 }
 
 // Rename carries out a Renaming, and reports whether there was anything to rename. It returns true with an error if it fails partway.
-func (e *Engine) Rename(ctx context.Context, r Renaming) (bool, error) {
-	s, err := e.ReadRenaming(ctx, r)
+func (store Store) Rename(ctx context.Context, r Renaming) (bool, error) {
+	s, err := store.ReadRenaming(ctx, r)
 	if err != nil || !s.IsDue() {
 		return false, err
 	}
@@ -201,20 +201,20 @@ func (e *Engine) Rename(ctx context.Context, r Renaming) (bool, error) {
 		return false, inventory.Refusal("%s", s.Obstacle).Err
 	}
 
-	if err := e.renameData(ctx, r, s); err != nil {
+	if err := store.renameData(ctx, r, s); err != nil {
 		return true, err
 	}
 	// Finally, remove the markers.
-	s, err = e.ReadRenaming(ctx, r)
+	s, err = store.ReadRenaming(ctx, r)
 	for _, v := range s.Renamed {
-		err = errors.Join(err, e.Volumes(nil).Tag(ctx, v, map[string]string{app.KeyRenaming: ""}))
+		err = errors.Join(err, store.engine.Volumes(nil).Tag(ctx, v, map[string]string{app.KeyRenaming: ""}))
 	}
 	return true, err
 }
 
 // renameData marks the volumes, transfers the restore points and other records, and then renames the volumes. It leaves the markers in place.
-func (e *Engine) renameData(ctx context.Context, r Renaming, s RenamingState) error {
-	store := e.Volumes(r.Pools)
+func (store Store) renameData(ctx context.Context, r Renaming, s RenamingState) error {
+	volumes := store.engine.Volumes(r.Pools)
 	names := map[string]string{}
 	r.newNames = map[string]string{}
 	for _, v := range s.Renamed {
@@ -223,19 +223,19 @@ func (e *Engine) renameData(ctx context.Context, r Renaming, s RenamingState) er
 	for _, v := range s.ToRename {
 		r.newNames[r.From+strings.TrimPrefix(r.nameFor(v), r.To)] = r.nameFor(v)
 		names[v.Name] = r.nameFor(v)
-		if err := store.Tag(ctx, v, map[string]string{app.KeyRenaming: r.marker(names[v.Name])}); err != nil {
+		if err := volumes.Tag(ctx, v, map[string]string{app.KeyRenaming: r.marker(names[v.Name])}); err != nil {
 			return err
 		}
 	}
 
-	if err := e.PointStore().RewriteFor(ctx, restore.NewName{From: r.From, To: r.To, IsStack: r.IsStack, Volumes: names}, s.ToRename); err != nil {
+	if err := store.engine.PointStore().RewriteFor(ctx, restore.NewName{From: r.From, To: r.To, IsStack: r.IsStack, Volumes: names}, s.ToRename); err != nil {
 		return err
 	}
-	if err := e.renameRecords(ctx, r); err != nil {
+	if err := store.renameRecords(ctx, r); err != nil {
 		return err
 	}
 	for _, v := range s.ToRename {
-		if err := store.Rename(ctx, v, names[v.Name], r.tagsOf(v)); err != nil {
+		if err := volumes.Rename(ctx, v, names[v.Name], r.tagsOf(v)); err != nil {
 			return fmt.Errorf("could not rename volume %s: %w", v.Name, err)
 		}
 	}
@@ -262,28 +262,28 @@ func (r Renaming) renameMounts(h plan.History) plan.History {
 }
 
 // renameRecords transfers the kept images and the OutsideHistory to the new name.
-func (e *Engine) renameRecords(ctx context.Context, r Renaming) error {
+func (store Store) renameRecords(ctx context.Context, r Renaming) error {
 	from, to := Workload{Name: r.From, IsStack: r.IsStack}, Workload{Name: r.To, IsStack: r.IsStack}
-	e, err := e.WithKeptImages(ctx, from)
+	knowing, err := store.WithKeptImages(ctx, from)
 	if err != nil {
 		return err
 	}
-	if err := e.KeepImages(ctx, to, e.kept); err != nil {
+	if err := store.KeepImages(ctx, to, knowing.Images(nil).Kept); err != nil {
 		return err
 	}
-	if err := e.ReleaseImages(ctx, from); err != nil {
+	if err := On(knowing).ReleaseImages(ctx, from); err != nil {
 		return err
 	}
 
-	old, err := e.ReadOutsideHistory(ctx, from)
+	old, err := store.ReadOutsideHistory(ctx, from)
 	if err != nil || old.Project == "" { // no history is stored
 		return err
 	}
-	present, err := e.ReadOutsideHistory(ctx, to)
+	present, err := store.ReadOutsideHistory(ctx, to)
 	if err != nil {
 		return err
 	}
-	return e.writeOutsideHistory(ctx, to, present, r.renameMounts(old.History))
+	return store.writeOutsideHistory(ctx, to, present, r.renameMounts(old.History))
 }
 
 // checkRenamed returns an error if any volume is part of an unfinished Renaming. No workload may start on such volumes, under either name.
