@@ -12,7 +12,7 @@ import (
 )
 
 // This file has the entry points of a rollout, and the driver that takes a group of Apps through its phases: prepare, stop, save, start and commit.
-// The group's strategy defines each phase as a list of stages, which are functions that act on the Apps; see strategy.go. A run is the part of the
+// The group's procedure defines each phase as a list of stages, which are functions that act on the Apps; see procedure.go. A run is the part of the
 // rollout that changes one App.
 
 // Apply changes an App to its desired state. Errors are of type *Failure.
@@ -40,7 +40,7 @@ type Hooks struct {
 	// nil if there is no rehearsal. A returned error must be a *Failure.
 	Prepared func(ctx context.Context, rehearsal []plan.Request) error
 
-	// Stopped is called after the stop phase, which begins the downtime if the strategy has one. An error must come from FailedTo, and causes a
+	// Stopped is called after the stop phase, which begins the downtime if the procedure has one. An error must come from FailedTo, and causes a
 	// rollback.
 	Stopped func(ctx context.Context) error
 
@@ -74,7 +74,7 @@ type driver struct {
 
 	group        *group
 	restoredApps []string // the Apps whose data was restored to roll back an interrupted update
-	strategy     strategy
+	procedure    procedure
 }
 
 // runPhases runs the phases of the rollout, with the hooks between them.
@@ -108,18 +108,18 @@ func (d *driver) observe(ctx context.Context) (err error) {
 	return d.group.checkExpiry()
 }
 
-// prepare runs the stages that all strategies share, such as downloading images, and then the strategy's own preparation.
+// prepare runs the stages that all procedures share, such as downloading images, and then the procedure's own preparation.
 func (d *driver) prepare(ctx context.Context) error {
 	if _, err := runStages(ctx, d.group, preparation...); err != nil {
 		return err
 	}
-	return d.prepareStrategy(ctx)
+	return d.prepareProcedure(ctx)
 }
 
-// prepareStrategy chooses the strategy for the current plans, and runs its Prepare stages.
-func (d *driver) prepareStrategy(ctx context.Context) error {
-	d.strategy = strategyOf(d.group)
-	_, err := runStages(ctx, d.group, d.strategy.Prepare...)
+// prepareProcedure chooses the procedure for the current plans, and runs its Prepare stages.
+func (d *driver) prepareProcedure(ctx context.Context) error {
+	d.procedure = procedureOf(d.group)
+	_, err := runStages(ctx, d.group, d.procedure.Prepare...)
 	return err
 }
 
@@ -137,8 +137,8 @@ func (d *driver) afterPrepare(ctx context.Context) error {
 	return err
 }
 
-// stop creates the new instances and stops the old ones. It does nothing unless the strategy stops the Apps together.
-func (d *driver) stop(ctx context.Context) error { return d.runOrRollBack(ctx, d.strategy.Stop) }
+// stop creates the new instances and stops the old ones. It does nothing unless the procedure stops the Apps together.
+func (d *driver) stop(ctx context.Context) error { return d.runOrRollBack(ctx, d.procedure.Stop) }
 
 func (d *driver) afterStop(ctx context.Context) error {
 	if d.hooks.Stopped == nil {
@@ -149,7 +149,7 @@ func (d *driver) afterStop(ctx context.Context) error {
 
 // save takes a restore point, which consists of snapshots of the stopped instances' volumes. If the user has asked to go back to an earlier restore
 // point, save then restores that data.
-func (d *driver) save(ctx context.Context) error { return d.runOrRollBack(ctx, d.strategy.Save) }
+func (d *driver) save(ctx context.Context) error { return d.runOrRollBack(ctx, d.procedure.Save) }
 
 func (d *driver) afterSave(ctx context.Context) error {
 	if d.hooks.Saved == nil {
@@ -159,21 +159,21 @@ func (d *driver) afterSave(ctx context.Context) error {
 }
 
 // start brings the new instances into service.
-func (d *driver) start(ctx context.Context) error { return d.runOrRollBack(ctx, d.strategy.Start) }
+func (d *driver) start(ctx context.Context) error { return d.runOrRollBack(ctx, d.procedure.Start) }
 
 // commit makes the new instances final, so an error here is not passed to runOrRollBack. Replicas that are replaced strictly one at a time have already
 // committed individually.
 func (d *driver) commit(ctx context.Context) error {
-	_, err := runStages(ctx, d.group, d.strategy.Commit...)
+	_, err := runStages(ctx, d.group, d.procedure.Commit...)
 	return err
 }
 
-// applyNewPlan runs the phases a second time if the strategy's commit has produced a new plan, as a major upgrade does.
+// applyNewPlan runs the phases a second time if the procedure's commit has produced a new plan, as a major upgrade does.
 func (d *driver) applyNewPlan(ctx context.Context) error {
-	if !d.strategy.PlansAgain {
+	if !d.procedure.PlansAgain {
 		return nil
 	}
-	return runInOrder(ctx, d.prepareStrategy, d.stop, d.save, d.start, d.commit)
+	return runInOrder(ctx, d.prepareProcedure, d.stop, d.save, d.start, d.commit)
 }
 
 // runOrRollBack runs stages that can be undone. If one fails, it rolls back the whole rollout.
@@ -185,7 +185,7 @@ func (d *driver) runOrRollBack(ctx context.Context, stages []stage[*group]) erro
 	if failed.hasFinalReplica() {
 		return d.completeFinal(ctx, failed, err)
 	}
-	return d.group.back(ctx, d.strategy.Back, failed, err)
+	return d.group.back(ctx, d.procedure.Back, failed, err)
 }
 
 // rollBackOnError rolls back the rollout if err, the result of a hook, is not nil.
@@ -193,7 +193,7 @@ func (d *driver) rollBackOnError(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
 	}
-	return d.group.back(ctx, d.strategy.Back, d.group.runs[0], err) // a hook belongs to no App, so its error is reported under the first
+	return d.group.back(ctx, d.procedure.Back, d.group.runs[0], err) // a hook belongs to no App, so its error is reported under the first
 }
 
 // end completes the results with the final state of each App. outcome is the error of the rollout, if any.

@@ -55,7 +55,7 @@ func (g *group) keepFinal(ctx context.Context, failed *run, cause error) *Failur
 // completeFinal ends a rollout whose App failed has a final replica, and returns its error.
 func (d *driver) completeFinal(ctx context.Context, failed *run, cause error) error {
 	if errors.Is(cause, lease.ErrLost) {
-		return d.group.back(ctx, d.strategy.Back, failed, cause) // it only reports the lost lock
+		return d.group.back(ctx, d.procedure.Back, failed, cause) // it only reports the lost lock
 	}
 
 	for _, r := range d.group.runs {

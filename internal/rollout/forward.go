@@ -11,7 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// This file updates the replicas of one App in the strategy byReplica. It decides in which order, and how many at a time, the replicas run their
+// This file updates the replicas of one App in the procedure byReplica. It decides in which order, and how many at a time, the replicas run their
 // Forward steps: the steps up to the commit, which a rollback can still undo.
 //
 // "Forward" is the opposite of a rollback here, and has nothing to do with network forwards. To "take" steps means to run them: takeForward runs a

@@ -137,8 +137,8 @@ func (h holder) isHeldOut(rep *replica) bool {
 	return !rep.Creates() && h.holdFactsOf(rep).isOutsider() && slices.ContainsFunc(h.group.runs, func(other *run) bool { return holderOf(other).blocksNeighbours() })
 }
 
-// stopOutdated makes an App stop for the update if it should keep running, but can't hold back its clients while it does.
-func stopOutdated(r *run, _ context.Context) error {
+// decideWhoKeepsRunning makes an App stop for the update if it should keep running, but can't hold back its clients while it does.
+func decideWhoKeepsRunning(r *run, _ context.Context) error {
 	for _, rep := range r.replicas {
 		if rep.Creates() || rep.Current == nil || !r.keepsRunning || r.staysOpen {
 			continue
@@ -165,7 +165,7 @@ func (h holder) holdKept(ctx context.Context) error {
 
 func (h holder) hold(ctx context.Context, i *inventory.Instance, tag string) error {
 	config := map[string]string{}
-	if container.HasOutdatedLauncher(i.Config) { // stopOutdated has made sure that the instance is stopped
+	if container.HasOutdatedLauncher(i.Config) { // decideWhoKeepsRunning has made sure that the instance is stopped
 		raw, _, err := h.Incus.GetInstance(ctx, i.Name)
 		if err != nil {
 			return err

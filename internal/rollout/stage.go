@@ -9,13 +9,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// A strategy (strategy.go) is a list of stages. Each stage ends before the next one begins. It either acts once on the whole group, or on each of its
+// A procedure (procedure.go) is a list of stages. Each stage ends before the next one begins. It either acts once on the whole group, or on each of its
 // Apps in an order of package schedule.
 
 // stage acts on a *group, or during a rollback on a *groupRollback. After an error, it returns the App under which that is reported.
 type stage[Group any] func(context.Context, Group) (failed *run, err error)
 
-// Short names for the orders, which keep the tables in strategy.go readable. An upstream is an App that another App depends on.
+// Short names for the orders, which keep the tables in procedure.go readable. An upstream is an App that another App depends on.
 const (
 	sequential      = schedule.InTurn           // one App after another
 	reversed        = schedule.Backward         // one App after another, starting with the last

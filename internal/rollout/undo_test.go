@@ -50,17 +50,17 @@ func TestWhichStagesARolloutTakes(t *testing.T) {
 		what  string
 		plan  plan.Plan
 		stack plan.StackStrategy
-		want  strategy
+		want  procedure
 	}{
 		{"an App on its own", plan.Plan{}, "", byReplica},
-		{"a stack", plan.Plan{Joint: true}, plan.StackRecreate, recreate},
-		{"services without data", plan.Plan{Joint: true}, plan.StackReplace, withoutData},
-		{"a cluster that returns to a backup", plan.Plan{Former: []*inventory.Instance{{}}}, "", reform},
-		{"a major upgrade", plan.Plan{Strategy: plan.MajorUpgrade, Joint: true}, "", majorUpgrade},
+		{"a stack", plan.Plan{Joint: true}, plan.StackRecreate, jointWithRestorePoint},
+		{"services without data", plan.Plan{Joint: true}, plan.StackReplace, jointWithoutData},
+		{"a cluster that returns to a backup", plan.Plan{Former: []*inventory.Instance{{}}}, "", newClusterBesideOld},
+		{"a major upgrade", plan.Plan{Strategy: plan.MajorUpgrade, Joint: true}, "", convertPrimary},
 	} {
 		g := &group{}
 		g.add(&run{plan: c.plan, want: plan.Request{Stack: c.stack}})
-		if got := strategyOf(g); &got.Start[0] != &c.want.Start[0] {
+		if got := procedureOf(g); &got.Start[0] != &c.want.Start[0] {
 			t.Errorf("%s has other stages", c.what)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// This file has the stages of the strategy majorUpgrade, and the end of an upgrade that was interrupted.
+// This file has the stages of the procedure convertPrimary, and the end of an upgrade that was interrupted.
 
 // writerUpgrade is a major upgrade under way.
 type writerUpgrade struct {

@@ -93,7 +93,7 @@ var tables = []table{
 	// What a rollback does.
 	{
 		path:  "internal/rollout/undo_test.go",
-		rules: []string{"swap.go discardsData mustSaveFailedData runsOnCopiedVolumes oldStoppedForNew", "strategy.go"},
+		rules: []string{"swap.go discardsData mustSaveFailedData runsOnCopiedVolumes oldStoppedForNew", "procedure.go"},
 	},
 	{
 		path:  "internal/rollout/commit_test.go",
@@ -102,7 +102,7 @@ var tables = []table{
 			`revokeCommit: !b.commitSent is false`: "before the commit, it writes the tags that the instance has",
 		},
 	},
-	{path: "internal/rollout/recreate_disks_test.go", rules: []string{"recreate_disks.go"}},
+	{path: "internal/rollout/joint_disks_test.go", rules: []string{"joint_disks.go"}},
 	{path: "internal/server/restore/ending_test.go", rules: []string{"ending.go"}},
 	{path: "internal/server/restore/failed_data_test.go", rules: []string{"failed_data.go"}},
 	{

@@ -7,8 +7,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// This file lists the steps that each update strategy takes for one replica, and chooses the list for a task. step.go defines the individual steps,
-// and package rollout executes them. A "cluster" here is formed by the replicas of one App, as for a replicated database.
+// This file has the steps that change one replica, and chooses among them. The names say how two instances take turns, and differ from the words that
+// a plan shows (Strategy), because several of those words share their steps. A "cluster" is formed by the replicas of one App.
 
 // Steps has the steps that change one replica, and those that undo the change.
 type Steps struct {
@@ -34,28 +34,28 @@ var (
 	creationOnData = Steps{Forward: creation.Forward.With(Preparing, PrepareVolumes, SnapshotFound, CreateInstance), Back: creation.Back}
 	// formation is creation for the first members of a cluster.
 	formation = Steps{Forward: creation.Forward, Back: slices.Concat(creation.Back, []Step{DeleteVolumes})}
-	// blueGreen starts the new instance while the old one serves, and switches traffic once the new one is healthy.
-	blueGreen = Steps{
+	// sideBySide starts the new instance while the old one serves, and switches traffic once the new one is healthy.
+	sideBySide = Steps{
 		Forward: Sequence{
 			Preparing: {PrepareVolumes, CreateInstance}, Starting: {StartInstance}, Checking: {GetHealthy}, Promoting: {Promote},
 			Switching: {SwitchTraffic}, Settling: {Settle, DrainOld, StopOld}, Committing: {DeleteOld},
 		},
 		Back: []Step{Demote, StartOld, RouteBack, DrainNew, HaltNew, DeleteNew},
 	}
-	// startFirst is blueGreen for a service of a stack. A proxy keeps its connections to the old instance, so the new instance gets traffic only
-	// after DrainOld. That is why Settle, which checks that it stays healthy, comes later than in blueGreen.
-	startFirst = Steps{Forward: blueGreen.Forward.With(Settling, DrainOld, Settle, StopOld), Back: blueGreen.Back}
-	// blueGreenRenamed is blueGreen for an instance with a stable name. It stops both instances, because Incus can't rename a running
+	// sideBySideInStack is sideBySide for a service of a stack. A proxy keeps its connections to the old instance, so the new instance gets traffic only
+	// after DrainOld. That is why Settle, which checks that it stays healthy, comes later than in sideBySide.
+	sideBySideInStack = Steps{Forward: sideBySide.Forward.With(Settling, DrainOld, Settle, StopOld), Back: sideBySide.Back}
+	// sideBySideRenamed is sideBySide for an instance with a stable name. It stops both instances, because Incus can't rename a running
 	// instance.
-	blueGreenRenamed = Steps{
+	sideBySideRenamed = Steps{
 		Forward: Sequence{
 			Preparing: {PrepareVolumes, CreateInstance, StartInstance, GetHealthy, StopNew}, Stopping: {RouteAway, StopOld}, Renaming: {RenameNew},
 			Starting: {StartInstance}, Checking: {GetHealthy}, Promoting: {Promote}, Switching: {SwitchTraffic}, Settling: {Settle}, Committing: {DeleteOld},
 		},
-		Back: recreate.Back,
+		Back: stopFirst.Back,
 	}
-	// recreate stops the old instance before the new one starts. It creates the new instance beforehand, which shortens the downtime.
-	recreate = Steps{
+	// stopFirst stops the old instance before the new one starts. It creates the new instance beforehand, which shortens the downtime.
+	stopFirst = Steps{
 		Forward: Sequence{
 			Preparing: {PrepareMove, PrepareVolumes, CreateInstance}, Stopping: {RouteAway, StopOld}, Releasing: {SnapshotOld, SuspendOld},
 			Renaming: {RenameNew}, Starting: {StartInstance}, Checking: {JoinCluster, GetHealthy}, Promoting: {Promote},
@@ -63,29 +63,29 @@ var (
 		},
 		Back: []Step{Demote, WithdrawNew, DrainNew, HaltNew, KeepData, ReleaseNew, RestoreData, ResumeOld, RouteToOld, DeleteSnapshot, DeleteNew},
 	}
-	// recreateLate creates the new instance after the old one has stopped. This is necessary if both can't have their devices at the same
+	// stopFirstCreateLate creates the new instance after the old one has stopped. This is necessary if both can't have their devices at the same
 	// time, or if a volume has to be copied.
-	recreateLate = Steps{
-		Forward: recreate.Forward.With(Preparing, PrepareMove, PrepareVolumes, CopyAhead).
+	stopFirstCreateLate = Steps{
+		Forward: stopFirst.Forward.With(Preparing, PrepareMove, PrepareVolumes, CopyAhead).
 			With(Releasing, SnapshotOld, CopyOld, SuspendOld).
 			With(Renaming, CreateInstance, RenameNew),
-		Back: recreate.Back,
+		Back: stopFirst.Back,
 	}
-	// rolling is for the strategies Drain and Quorum: the new instance joins the old one's cluster.
-	rolling = Steps{
+	// memberExchange is for the strategies Drain and Quorum: the new instance joins the old one's cluster.
+	memberExchange = Steps{
 		Forward: Sequence{
 			Preparing: {CheckCluster, PrepareVolumes, CreateInstance}, Starting: {StartInstance}, Checking: {JoinCluster, GetHealthy}, Promoting: {Promote},
 			Switching: {SwitchTraffic}, Settling: {Settle}, Committing: {DrainOld, RemoveOldMember, DeleteOld, DeleteOldVolumes},
 		},
 		Back: []Step{Demote, HandBack, RouteBack, DrainNew, RemoveMember, HaltNew, RestoreFound, DeleteNew, DeleteVolumes},
 	}
-	// switchover is rolling for a cluster with a leader. Dependent Apps get the addresses of both instances first, because either can be the leader.
-	switchover = Steps{
-		Forward: rolling.Forward.With(Promoting, AnnounceNew, Promote),
-		Back:    slices.Insert(slices.Clone(rolling.Back), slices.Index(rolling.Back, HandBack), AnnounceOld),
+	// memberExchangeWithLeader is memberExchange for a cluster with a leader. Dependent Apps get the addresses of both instances first, because either can be the leader.
+	memberExchangeWithLeader = Steps{
+		Forward: memberExchange.Forward.With(Promoting, AnnounceNew, Promote),
+		Back:    slices.Insert(slices.Clone(memberExchange.Back), slices.Index(memberExchange.Back, HandBack), AnnounceOld),
 	}
 	// addition adds a member to an existing cluster.
-	addition = Steps{Forward: rolling.Forward.With(Committing), Back: rolling.Back}
+	addition = Steps{Forward: memberExchange.Forward.With(Committing), Back: memberExchange.Back}
 )
 
 // Order specifies how the steps of an App's replicas are interleaved.
@@ -144,7 +144,7 @@ func (p Plan) ownSteps(t Task, found Findings) Steps {
 	_, hasFixedAddresses := app.WithoutAddresses(p.Rendered[t.Replica.Key].Spec.Devices)
 	movesData := len(t.Data) > 0
 	if p.Order == OneAtATime && (hasFixedAddresses || movesData || found.VolumesChangeNode) {
-		return recreateLate
+		return stopFirstCreateLate
 	}
 	return p.replacementSteps()
 }
@@ -166,17 +166,17 @@ func (p Plan) creationSteps(forming bool) Steps {
 func (p Plan) replacementSteps() Steps {
 	switch {
 	case p.Class == app.Asymmetric: // a cluster with a leader
-		return switchover
+		return memberExchangeWithLeader
 	case p.Order == Members:
-		return rolling
+		return memberExchange
 	case p.Order == OneAtATime:
-		return recreate
+		return stopFirst
 	case p.StableNames: // the new instance takes over the old one's name
-		return blueGreenRenamed
+		return sideBySideRenamed
 	case p.startsFirst:
-		return startFirst
+		return sideBySideInStack
 	}
-	return blueGreen
+	return sideBySide
 }
 
 // Disposition specifies what happens to a replica's old instance after a rollback.
@@ -199,7 +199,7 @@ func (p Plan) UndoSteps(old *inventory.Instance, disposition Disposition) []Step
 		// as a whole. Otherwise the cluster stays, so the rollback must remove the member from it, as after an addition.
 		steps = p.creationSteps(p.Forming && !slices.ContainsFunc(p.Tasks, func(t Task) bool { return t.Candidate != nil }))
 	case old.Suspended: // only a recreate update suspends the old instance
-		steps = recreate
+		steps = stopFirst
 	}
 	isUnnecessary := func(s Step) bool { return disposition > stepInfos[s].upTo } // upTo is the last disposition that needs the step
 	return slices.DeleteFunc(slices.Clone(steps.Back), isUnnecessary)

@@ -15,11 +15,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// This file has the stages of the strategy recreate that act on data; strategy.go gives their order. The strategy stops a group of Apps, takes one
+// This file has the stages of jointWithRestorePoint that act on data; procedure.go gives their order. It stops a group of Apps, takes one
 // restore point of all their volumes, and writes a journal so that even a later apply can roll back. A rollback saves the failed version's data as
 // another restore point, and then restores the volumes.
 //
-// g.Point is the restore point that the rollout takes, and g.Target an earlier one that the user has asked to restore, or nil. g.Upstreams are the
+// g.joint.Point is the restore point that the rollout takes, and Target an earlier one that the user has asked to restore, or nil. Upstreams are the
 // Apps outside the group, such as a database, whose data is part of the restore point. A build is an exact version of an image. Of a replica,
 // rep.Current is the old instance and rep.next the new one. A run is the part of the rollout that concerns one App.
 

@@ -13,8 +13,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// The strategies recreate and withoutData create all new instances, stop the old ones, and then start the new ones together. This file has their
-// stages that act on instances; strategy.go gives the order. See also recreate_data.go and ports_closed.go.
+// The joint procedures create all new instances, stop the old ones, and then start the new ones together. This file has their
+// stages that act on instances; procedure.go gives the order. See also joint_data.go and ports_closed.go.
 //
 // A "kept" instance is one that the rollout doesn't replace. It may still be stopped and started again with the others, which sets rep.paused.
 // rep.Current is a replica's instance from before the update, and rep.next the one that serves afterwards.

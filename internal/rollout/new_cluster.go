@@ -12,7 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// This file restores a cluster, such as PostgreSQL or etcd, to a restore point. The code calls this a "return", and its strategy "reform". A new
+// This file restores a cluster, such as PostgreSQL or etcd, to a restore point. The code calls this a "return", and its procedure is newClusterBesideOld. A new
 // cluster forms on clones of the restore point's volumes while the old cluster still serves. After the commit, the old cluster stops, clients switch
 // to the new one, and the old volumes become a restore point with which the user can undo the return.
 //
