@@ -56,13 +56,9 @@ const (
 	// ForRestorePoint appears in that paragraph if the update creates a restore point.
 	ForRestorePoint = " for a restore point"
 
-	GoneTitle        = "Volume is gone"
-	UnprotectedTitle = "Protection is reduced"
-	ExposedTitle     = "More is exposed"
-	DeletedFileTitle = "Files are deleted"
-	HeldTitle        = "Update held back"
-	WaitsTitle       = "Update waits"
-	CrashTitle       = "Keeps crashing"
+	HeldTitle  = "Update held back"
+	WaitsTitle = "Update waits"
+	CrashTitle = "Keeps crashing"
 )
 
 // Warningf returns a warning of the kind ShownAlways.

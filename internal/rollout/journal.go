@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
@@ -48,10 +49,10 @@ func (s *scope) resolveJournal(ctx context.Context, seen inventory.App, keep res
 	}
 
 	if len(done.ResetDisks) > 0 { // the instances whose root disks were restored too
-		s.warn("Interrupted update", "its rollback has reset %s to the files from before that update.", inventory.Joined(done.ResetDisks))
+		s.warn(app.InterruptedTitle, "its rollback has reset %s to the files from before that update.", inventory.Joined(done.ResetDisks))
 	}
 	if len(others) > 0 {
-		s.warn("Interrupted update", "the data of %s was restored, because an apply was interrupted while it changed them. Apply %s to bring it back "+
+		s.warn(app.InterruptedTitle, "the data of %s was restored, because an apply was interrupted while it changed them. Apply %s to bring it back "+
 			"into service.", inventory.Joined(done.Restored), inventory.Joined(others))
 	}
 
@@ -165,7 +166,7 @@ func (d *destruction) rollBackJournal(ctx context.Context) error {
 
 	done, err := d.resolveJournal(ctx, d.app, restore.KeepAll)
 	if errors.Is(err, restore.ErrMissing) {
-		d.warn("Data not restored", "%s.", d.asFailure(err).Cause)
+		d.warn(app.NotRestoredTitle, "%s.", d.asFailure(err).Cause)
 		err = d.pointStore().CloseJournal(ctx, d.appName) // a snapshot is gone, so only remove the journal
 	}
 	if err != nil {

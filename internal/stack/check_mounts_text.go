@@ -24,7 +24,7 @@ import (
 
 // recordVerdict records the warning for a verdict, if there is one. For dataloss.CheckInApply, it also records the folder in which the apply must find files.
 func (c mountChecker) recordVerdict(verdict dataloss.Verdict, m remount) {
-	const notCopied, becomes = "Data is not copied to the folder", "in service %s, %s becomes %s, and has the data of %s now. "
+	const becomes = "in service %s, %s becomes %s, and has the data of %s now. "
 	const copyFirst = becomes + "Copy that data there before the apply, while the service is stopped."
 	warnings := &c.findings.warnings
 	mustHaveFiles := func(folder string, name any, steps string) deploy.Folder {
@@ -36,18 +36,18 @@ func (c mountChecker) recordVerdict(verdict dataloss.Verdict, m remount) {
 	case verdict == dataloss.WarnFolderLeft:
 		warnings.Addf("Folder is no longer mounted", "in service %s, %s becomes %s, which doesn't get the files of %s.", m.service, m.mountPath, m.to, m.from)
 	case verdict == dataloss.WarnOtherFiles:
-		warnings.Addf("Data is not copied to the volume", "in service %s, %s gets the files that %s has now, and no longer those of %s. "+
+		warnings.Addf(app.NotInVolumeTitle, "in service %s, %s gets the files that %s has now, and no longer those of %s. "+
 			"If it is not a current copy, copy the data first.", m.service, m.mountPath, m.to, m.from)
 	case verdict == dataloss.WarnToCopy:
-		warnings.Addf(notCopied, copyFirst, m.service, m.mountPath, m.to, m.from)
+		warnings.Addf(app.NotInFolderTitle, copyFirst, m.service, m.mountPath, m.to, m.from)
 	case verdict == dataloss.CheckInApply && m.to.inSharedStorage:
 		steps := c.facts.stepsToShare(m)
-		warnings.Addf(notCopied, becomes+"The apply refuses a folder that is empty, foreign, or one that the stack has left, "+
+		warnings.Addf(app.NotInFolderTitle, becomes+"The apply refuses a folder that is empty, foreign, or one that the stack has left, "+
 			"but can't tell how old a copy is. Before it, %s.",
 			m.service, m.mountPath, m.to.sharedPath(), m.from, steps)
 		c.findings.sharedFoldersToVerify = append(c.findings.sharedFoldersToVerify, mustHaveFiles(m.to.sharedPath(), m.to.sharedPath(), steps))
 	case verdict == dataloss.CheckInApply:
-		warnings.Addf(notCopied, copyFirst+" The apply refuses an empty folder.", m.service, m.mountPath, m.to, m.from)
+		warnings.Addf(app.NotInFolderTitle, copyFirst+" The apply refuses an empty folder.", m.service, m.mountPath, m.to, m.from)
 		c.findings.foldersToVerify = append(c.findings.foldersToVerify,
 			mustHaveFiles(m.to.folder, m.to, "stop the service, copy the data there, and apply again"))
 	}

@@ -55,7 +55,7 @@ func (r reader) findMovedFiles(ctx context.Context) movedFiles {
 			case at >= 0: // a volume now holds the file
 				all.addCopy(s, s.Want.App.Volumes[at], found[f.Path], pushed[f.Path])
 			case found[f.Path] == nil || !volume.Untouched(*found[f.Path], pushed[f.Path]):
-				all.warnings.Addf("Changes to a file are lost", "service %s has its own copy of %s, which this apply deletes. "+
+				all.warnings.Addf(app.LostChangesTitle, "service %s has its own copy of %s, which this apply deletes. "+
 					"To keep it, first run `homelabops cp %s:%[2]s .`", s.Name, f.Path, now.Observed.First().Name)
 			}
 		}

@@ -189,7 +189,7 @@ func (c Change) copyWarnings() (all app.Warnings) {
 		if !c.cluster.IsOffline(nodeCopy.Node) {
 			continue
 		}
-		all = append(all, app.Warningf("Node is given up", "node %s is offline, and this apply goes on without what it has: %s. "+
+		all = append(all, app.Warningf(app.GivenUpTitle, "node %s is offline, and this apply goes on without what it has: %s. "+
 			"Make sure that the node is really off, or its services keep running beside the new ones. When it boots again, they don't start. "+
 			"The next apply then deletes them, and keeps their volumes under other names.", nodeCopy.Node, nodeCopy.contents()))
 	}
@@ -204,7 +204,7 @@ func (c Change) copyWarnings() (all app.Warnings) {
 		}
 		isInCluster := c.cluster.node(nodeCopy.Node).Architecture != "" // a removed node has only a name and a status
 		if nodeCopy.WasAbandoned && len(nodeCopy.Instances)+len(nodeCopy.Volumes) > 0 && isInCluster {
-			all = append(all, app.Warning{Title: "Old copy is deleted", Text: text})
+			all = append(all, app.Warning{Title: app.OldCopyTitle, Text: text})
 		}
 	}
 	return all

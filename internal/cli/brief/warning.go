@@ -1,6 +1,7 @@
 package brief
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,8 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// This file attaches the provider's warnings to the resources in the short form of a plan. Terraform passes a warning on as plain text, so its kind (data
-// loss, downtime, held update and so on) is recognized by its title.
+// This file attaches the provider's warnings to the resources in the short form of a plan.
 
 // These patterns match the resource name that the provider adds to the title and text of a warning. The provider adds it because Terraform
 // merges warnings that have the same title.
@@ -21,13 +21,6 @@ var (
 	resourceInTitle = regexp.MustCompile(` \((apply of |destroy of )?(App|instance|stack|backup|monitor|network|Docker socket) "[^"]*"\)$`)
 	resourceInText  = regexp.MustCompile(`^(App|Instance|Stack|Backup|Monitor|Network|Docker socket) "[^"]*":\s`)
 )
-
-// dataLossTitles lists the titles of the warnings about lost data.
-var dataLossTitles = []string{
-	"Data will be restored", "The renamed resource starts without data", "The new resource starts without data",
-	"Old copy is deleted", "Node is given up", "Changes to a file are lost", "Data is not copied to the folder", "Data is not copied to the volume",
-	"Volume will start empty", "Volume starts empty", "Data not restored", "Interrupted update", app.GoneTitle, app.DeletedFileTitle,
-}
 
 // MessageOf converts a diagnostic to a Message. If the diagnostic has a resource address, the redundant resource name is removed from its text.
 func MessageOf(d terraform.Diagnostic) Message {
@@ -43,7 +36,7 @@ func MessageOf(d terraform.Diagnostic) Message {
 func (m Message) IsHeldUpdate() bool { return m.Title == app.HeldTitle || m.Title == app.WaitsTitle }
 
 // IsDataLoss reports whether the message says that data is deleted, overwritten or left behind.
-func (m Message) IsDataLoss() bool { return slices.Contains(dataLossTitles, m.Title) }
+func (m Message) IsDataLoss() bool { return app.ConcernOf(m.Title) == app.DataLoss }
 
 // IsDowntime reports whether the message describes the downtime of an update.
 func (m Message) IsDowntime() bool {
@@ -53,7 +46,7 @@ func (m Message) IsDowntime() bool {
 // addWarning adds a warning to the resource. Routine warnings are merged into the summary or the notes, and the others are kept in Warnings.
 func (r *Resource) addWarning(m Message) {
 	r.IsDestructive = r.IsDestructive || m.IsDataLoss()
-	r.isRisky = r.isRisky || m.Title == app.UnprotectedTitle || m.Title == app.ExposedTitle
+	r.isRisky = r.isRisky || app.ConcernOf(m.Title) == app.Risk
 
 	switch {
 	case m.IsDowntime() && r.Action == Replace: // drop it: it describes an update, but Terraform has since chosen to replace the resource
@@ -69,19 +62,8 @@ func (r *Resource) addWarning(m Message) {
 		r.Differences = append(r.Differences, ignoredKeysPrefix+strings.Join(m.Items(), " "))
 	default:
 		r.Warnings = append(r.Warnings, m)
-		slices.SortStableFunc(r.Warnings, func(a, b Message) int { return b.urgency() - a.urgency() })
+		slices.SortStableFunc(r.Warnings, func(a, b Message) int { return cmp.Compare(app.ConcernOf(b.Title), app.ConcernOf(a.Title)) })
 	}
-}
-
-// urgency ranks data loss highest, followed by a loss of protection, so that long routine warnings don't bury them.
-func (m Message) urgency() int {
-	switch {
-	case m.IsDataLoss():
-		return 2
-	case m.Title == app.UnprotectedTitle, m.Title == app.ExposedTitle:
-		return 1
-	}
-	return 0
 }
 
 // ignoredKeysPrefix starts the entry of Resource.Differences that lists the ignored keys of a Compose file.

@@ -89,7 +89,7 @@ func (j *Job) previewVolumeRestore(ctx context.Context, s groupState) ([]invento
 		if len(opened.Folders) > 0 {
 			folders = ". The folders of the server stay as they are"
 		}
-		return []inventory.Problem{inventory.Warning("Data will be restored", "the data returns to %s%s. The download comes before the downtime. "+
+		return []inventory.Problem{inventory.Warning(app.WillRestoreTitle, "the data returns to %s%s. The download comes before the downtime. "+
 			"The present data first becomes a restore point, so that you can undo this%s",
 			opened, opened.exclusionsClause(), folders+j.describeAdoptedSince(opened))}, nil
 	}

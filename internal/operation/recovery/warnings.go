@@ -17,7 +17,7 @@ type warningTitles struct{ restore, empty, unmounted, upstream, newer, folder st
 
 var (
 	planTitles = warningTitles{
-		restore: "Restore from a backup", empty: "Volume will start empty", unmounted: "Volume will not be mounted",
+		restore: "Restore from a backup", empty: app.WillStartEmptyTitle, unmounted: "Volume will not be mounted",
 		upstream: "Upstream will not be restored", newer: "A newer backup exists", folder: "Folder will not be restored",
 	}
 	applyTitles = warningTitles{

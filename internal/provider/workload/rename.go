@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
@@ -68,7 +69,7 @@ func (r *Base) warnOfPossibleRename(ctx context.Context, dropped, added []connec
 			hasSharedStorage := onServer.SharedFolder != ""
 			hasVolumes := len(onServer.ToRename) > 0 || hasSharedStorage
 			if err == nil && onServer.IsDue() && hasVolumes { // an error only costs this warning
-				diags.AddWarning("The new resource starts without data", fmt.Sprintf("This plan destroys %s %q, and creates %q with empty volumes. "+
+				diags.AddWarning(app.NewEmptyTitle, fmt.Sprintf("This plan destroys %s %q, and creates %q with empty volumes. "+
 					"If that is its new name, set renamed_from = %[2]q, and add this block with both addresses:\n\n%[4]s",
 					r.noun, from.Name, to.Name, movedBlock))
 				return diags
@@ -159,14 +160,13 @@ type renameRequest struct {
 //   - renamed_from is the old name: the data is moved, unless whyNotRenamed finds an obstacle, which is an error.
 //   - renamed_from is anything else, or unset: an error, because the data would stay behind without the user having asked for that.
 func (w renameRequest) decide(noun string, r retained.Renaming, onServer retained.RenamingState) (takesData bool, diags diag.Diagnostics) {
-	const withoutData = "The renamed resource starts without data"
 	if len(onServer.NotRetained) > 0 && w.destroysOld { // the old name has volumes with retain = false
-		diags.AddWarning(withoutData, fmt.Sprintf("%s %q doesn't get %s, which the destroy deletes. "+
+		diags.AddWarning(app.RenamedEmptyTitle, fmt.Sprintf("%s %q doesn't get %s, which the destroy deletes. "+
 			"To take that data along, first apply retain = true under the old name.", noun, r.To, inventory.Joined(onServer.NotRetained)))
 	}
 	if w.startsEmpty {
 		if len(onServer.ToRename) > 0 {
-			diags.AddWarning(withoutData, fmt.Sprintf("%s %q doesn't get the volumes of %q, which are kept. "+
+			diags.AddWarning(app.RenamedEmptyTitle, fmt.Sprintf("%s %q doesn't get the volumes of %q, which are kept. "+
 				"To take them along, set renamed_from = %[3]q.", noun, r.To, r.From))
 		}
 		return false, diags

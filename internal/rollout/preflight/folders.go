@@ -109,7 +109,7 @@ func (c PlannedChange) folderWarnings() (all []inventory.Problem) {
 				change := dataloss.Change{IsOfApp: true, From: dataloss.Folder, To: dataloss.Folder, WasReadOnly: app.IsTrue(oldDevice["readonly"])}
 				var contentsUnknown dataloss.Evidence
 				if len(descriptions) > 0 && isReplaced && dataloss.Evaluate(change, contentsUnknown) == dataloss.WarnToCopy {
-					all = append(all, inventory.Warning("Data is not copied to the folder", "%s becomes the server's %s, and has the data of %s now. "+
+					all = append(all, inventory.Warning(app.NotInFolderTitle, "%s becomes the server's %s, and has the data of %s now. "+
 						"Copy that data there before the apply, while the software is stopped", newDevice["path"], newDevice["source"], descriptions[0]))
 				}
 			}

@@ -55,7 +55,7 @@ func (p Plan) ManualChanges() app.Warnings {
 			continue
 		}
 		if t.Current.Interrupted { // the drift may come from an unfinished apply, not from the user
-			all = append(all, app.Warningf("Interrupted update", "%s: an apply has not ended. This one resets what differs: %s.",
+			all = append(all, app.Warningf(app.InterruptedTitle, "%s: an apply has not ended. This one resets what differs: %s.",
 				t.Current.Name, strings.Join(t.Current.Drift, ", ")))
 		} else if len(t.Current.Drift) > 0 {
 			all = append(all, app.Warningf(title, "%s: changes outside Terraform will be reset: %s.",

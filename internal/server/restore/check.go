@@ -25,7 +25,7 @@ func (s *Store) Check(ctx context.Context, c PlannedApp) ([]inventory.Problem, e
 	// An App has a journal if an apply was interrupted. An unfinished restore may then have renamed volumes, so skip the checks: the apply runs them
 	// again after its rollback.
 	if carrier := c.Observed.Journal; carrier != nil {
-		return []inventory.Problem{inventory.Warning("Interrupted update", "an apply was interrupted while it changed %s. If its new instances were not "+
+		return []inventory.Problem{inventory.Warning(app.InterruptedTitle, "an apply was interrupted while it changed %s. If its new instances were not "+
 			"all healthy yet, this apply first stops these Apps and restores their data. What was written since then is kept as a restore point",
 			inventory.Joined(inventory.JournalApps(carrier)))}, nil
 	}
@@ -142,7 +142,7 @@ func (s *Store) returnProblems(c PlannedApp, facts returnFacts) []inventory.Prob
 		return found
 	}
 	if len(volumes) == 0 && unchangedNote != "" {
-		return []inventory.Problem{inventory.Warning("Data will be restored", "only the version returns to restore point %s%s", p.Name, unchangedNote)}
+		return []inventory.Problem{inventory.Warning(app.WillRestoreTitle, "only the version returns to restore point %s%s", p.Name, unchangedNote)}
 	}
 
 	restoredApps := []string{c.Want.App.Name}
@@ -157,7 +157,7 @@ func (s *Store) returnProblems(c PlannedApp, facts returnFacts) []inventory.Prob
 			restoredApps = append(restoredApps, v.App)
 		}
 	}
-	return []inventory.Problem{inventory.Warning("Data will be restored", "the data of %s returns to %s (restore point %s). "+
+	return []inventory.Problem{inventory.Warning(app.WillRestoreTitle, "the data of %s returns to %s (restore point %s). "+
 		"The present data first becomes restore point %s, so that you can undo this%s",
 		inventory.Joined(restoredApps), p.When(), p.Name, nextName(c, facts.points), unchangedNote)}
 }
@@ -298,7 +298,7 @@ func (s *Store) Warnings(ctx context.Context, c PlannedApp) ([]inventory.Problem
 func (c PlannedApp) interruptedWarnings() []inventory.Problem {
 	for _, r := range c.Observed.Replicas {
 		if r.Active != nil && r.Active.Suspended && r.Candidate != nil && len(c.Want.App.Volumes) > 0 {
-			return []inventory.Problem{inventory.Warning("Interrupted update", "an apply was interrupted before its new instance was promoted. "+
+			return []inventory.Problem{inventory.Warning(app.InterruptedTitle, "an apply was interrupted before its new instance was promoted. "+
 				"This apply first restores the data. What was written since then is kept as a restore point")}
 		}
 	}

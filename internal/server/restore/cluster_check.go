@@ -64,7 +64,7 @@ func (r ClusterReturn) problems(c PlannedApp) []inventory.Problem {
 		}
 	}
 
-	all := []inventory.Problem{inventory.Warning("Data will be restored", "the data of %s returns to %s (restore point %s). "+
+	all := []inventory.Problem{inventory.Warning(app.WillRestoreTitle, "the data of %s returns to %s (restore point %s). "+
 		"The present data becomes restore point %s, so that you can undo this", c.Want.App.Name, p.When(), p.Name, r.UndoPointName)}
 	if len(p.seedVolumes) < len(p.Volumes) { // Volumes lists what the restore point should have, and seedVolumes what was found
 		all = append(all, inventory.Warning("Restore point is incomplete", "restore point %s has only %d of its %d volumes. "+
@@ -82,5 +82,5 @@ func (c PlannedApp) InterruptedReturn() []inventory.Problem {
 		targetPoint, undoPoint := member.Tags.Restored, member.Config[app.KeyPendingReturn]
 		ending = fmt.Sprintf("This apply first completes the return to %s. The data of the old cluster becomes restore point %s", targetPoint, undoPoint)
 	}
-	return []inventory.Problem{inventory.Warning("Interrupted update", "an apply was interrupted during a return to a restore point. %s", ending)}
+	return []inventory.Problem{inventory.Warning(app.InterruptedTitle, "an apply was interrupted during a return to a restore point. %s", ending)}
 }

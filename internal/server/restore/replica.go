@@ -165,7 +165,7 @@ func (s *Store) RestoreOldData(ctx context.Context, old *inventory.Instance, set
 		if set != nil && slices.ContainsFunc(volumesAtRisk(v.App, set), v.sameAs) {
 			return s.missingError(v, p.Name)
 		}
-		s.Volumes.Warn("Data not restored", "%s.", missingText(v, p.Name))
+		s.Volumes.Warn(app.NotRestoredTitle, "%s.", missingText(v, p.Name))
 	}
 
 	keepsOld := set != nil

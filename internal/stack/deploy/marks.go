@@ -56,7 +56,7 @@ func compareMarks(ctx context.Context, storage folderReader, volumes []SharedVol
 		switch verdict := dataloss.EvaluateStart(v.Start, found); verdict {
 		case dataloss.Safe:
 		case dataloss.WarnEmpty:
-			warnings.Addf("Volume starts empty", "%s has lost its data, and start_empty or backup.restore = \"none\" allows that. Remove that line. "+
+			warnings.Addf(app.StartsEmptyTitle, "%s has lost its data, and start_empty or backup.restore = \"none\" allows that. Remove that line. "+
 				"If you have not meant this, stop the stack, and mount the storage that has the data.", v.Folder)
 		case dataloss.WarnExisting:
 			warnings.Addf(ExistingData, "volume %s starts on the files that were in %s. If they are not its data, stop the stack, and check that folder.",
