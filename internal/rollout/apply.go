@@ -2,8 +2,6 @@ package rollout
 
 import (
 	"context"
-	"errors"
-	"slices"
 	"sync"
 	"time"
 
@@ -11,26 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// This file has the entry points of a rollout, and the driver that takes a group of Apps through its phases: prepare, stop, save, start and commit.
-// The group's procedure defines each phase as a list of stages, which are functions that act on the Apps; see procedure.go. A run is the part of the
-// rollout that changes one App.
-
-// Apply changes an App to its desired state. Errors are of type *Failure.
-func (e *Engine) Apply(ctx context.Context, want plan.Request) (Result, error) {
-	results, err := e.ApplyGroup(ctx, []plan.Request{want})
-	return results[0], err
-}
-
-// ApplyGroup locks the Apps and calls Roll without hooks.
-func (e *Engine) ApplyGroup(ctx context.Context, wants []plan.Request) ([]Result, error) {
-	locked, ctx, release, err := e.LockGroup(ctx, wants)
-	if err != nil {
-		return make([]Result, len(wants)), err
-	}
-	defer release()
-
-	return locked.Roll(ctx, wants, Hooks{})
-}
+// This file has the entry point of a rollout, Roll, and the driver that runs the stages of its procedure.
 
 // Hooks are what a rollout calls back. Each may be nil.
 type Hooks struct {
@@ -58,10 +37,27 @@ func (e *Engine) Roll(ctx context.Context, wants []plan.Request, hooks Hooks) ([
 
 	err := d.observe(ctx)
 	if err == nil {
-		err = d.group.withTokenDeadline(ctx, d.runPhases)
+		err = d.group.withTokenDeadline(ctx, d.change)
 	}
 
 	return d.end(ctx, err)
+}
+
+// Apply is ApplyGroup for one App. Errors are of type *Failure.
+func (e *Engine) Apply(ctx context.Context, want plan.Request) (Result, error) {
+	results, err := e.ApplyGroup(ctx, []plan.Request{want})
+	return results[0], err
+}
+
+// ApplyGroup locks the Apps and calls Roll without hooks. It is for the provider's own Apps, such as agents and links, and for sandboxes.
+func (e *Engine) ApplyGroup(ctx context.Context, wants []plan.Request) ([]Result, error) {
+	locked, ctx, release, err := e.LockGroup(ctx, wants)
+	if err != nil {
+		return make([]Result, len(wants)), err
+	}
+	defer release()
+
+	return locked.Roll(ctx, wants, Hooks{})
 }
 
 // driver holds the state of one call to Roll.
@@ -77,26 +73,52 @@ type driver struct {
 	procedure    procedure
 }
 
-// runPhases runs the phases of the rollout, with the hooks between them.
-func (d *driver) runPhases(ctx context.Context) error {
-	phases := []func(context.Context) error{
-		d.prepare, d.afterPrepare, // the Apps are still running
-		d.stop, d.afterStop,
-		d.save, d.afterSave,
-		d.start, d.commit,
-		d.applyNewPlan,
+// change prepares the group, and runs its procedure.
+func (d *driver) change(ctx context.Context) error {
+	if _, err := runStages(ctx, d.group, preparation...); err != nil {
+		return err
 	}
-	return runInOrder(ctx, phases...)
+	if err := d.prepareProcedure(ctx); err != nil {
+		return err
+	}
+	if err := d.afterPrepare(ctx); err != nil {
+		return err
+	}
+	if err := d.runProcedure(ctx, d.hooks); err != nil || !d.procedure.PlansAgain {
+		return err
+	}
+
+	if err := d.prepareProcedure(ctx); err != nil {
+		return err
+	}
+	return d.runProcedure(ctx, Hooks{})
 }
 
-// runInOrder calls the functions one after another, and stops at the first error.
-func runInOrder(ctx context.Context, phases ...func(context.Context) error) error {
-	for _, phase := range phases {
-		if err := phase(ctx); err != nil {
-			return err
+// runProcedure runs the stages from Stop to Commit, with the hooks between them.
+func (d *driver) runProcedure(ctx context.Context, hooks Hooks) error {
+	g, p := d.group, d.procedure
+	if err := d.runOrRollBack(ctx, p.Stop); err != nil {
+		return err
+	}
+	if hooks.Stopped != nil {
+		if err := hooks.Stopped(ctx); err != nil {
+			return g.back(ctx, p.Back, g.first(), err)
 		}
 	}
-	return nil
+
+	if err := d.runOrRollBack(ctx, p.Save); err != nil {
+		return err
+	}
+	if hooks.Saved != nil {
+		if err := hooks.Saved(ctx, g.rolloutID); err != nil {
+			return g.back(ctx, p.Back, g.first(), err)
+		}
+	}
+
+	if err := d.runOrRollBack(ctx, p.Start); err != nil {
+		return err
+	}
+	return d.commit(ctx)
 }
 
 // observe recovers from an interrupted apply, plans the changes, and checks that the client's token is valid for long enough.
@@ -106,14 +128,6 @@ func (d *driver) observe(ctx context.Context) (err error) {
 		return err
 	}
 	return d.group.checkExpiry()
-}
-
-// prepare runs the stages that all procedures share, such as downloading images, and then the procedure's own preparation.
-func (d *driver) prepare(ctx context.Context) error {
-	if _, err := runStages(ctx, d.group, preparation...); err != nil {
-		return err
-	}
-	return d.prepareProcedure(ctx)
 }
 
 // prepareProcedure chooses the procedure for the current plans, and runs its Prepare stages.
@@ -137,30 +151,6 @@ func (d *driver) afterPrepare(ctx context.Context) error {
 	return err
 }
 
-// stop creates the new instances and stops the old ones. It does nothing unless the procedure stops the Apps together.
-func (d *driver) stop(ctx context.Context) error { return d.runOrRollBack(ctx, d.procedure.Stop) }
-
-func (d *driver) afterStop(ctx context.Context) error {
-	if d.hooks.Stopped == nil {
-		return nil
-	}
-	return d.rollBackOnError(ctx, d.hooks.Stopped(ctx))
-}
-
-// save takes a restore point, which consists of snapshots of the stopped instances' volumes. If the user has asked to go back to an earlier restore
-// point, save then restores that data.
-func (d *driver) save(ctx context.Context) error { return d.runOrRollBack(ctx, d.procedure.Save) }
-
-func (d *driver) afterSave(ctx context.Context) error {
-	if d.hooks.Saved == nil {
-		return nil
-	}
-	return d.rollBackOnError(ctx, d.hooks.Saved(ctx, d.group.rolloutID))
-}
-
-// start brings the new instances into service.
-func (d *driver) start(ctx context.Context) error { return d.runOrRollBack(ctx, d.procedure.Start) }
-
 // commit makes the new instances final, so an error here is not passed to runOrRollBack. Replicas that are replaced strictly one at a time have already
 // committed individually.
 func (d *driver) commit(ctx context.Context) error {
@@ -168,15 +158,8 @@ func (d *driver) commit(ctx context.Context) error {
 	return err
 }
 
-// applyNewPlan runs the phases a second time if the procedure's commit has produced a new plan, as a major upgrade does.
-func (d *driver) applyNewPlan(ctx context.Context) error {
-	if !d.procedure.PlansAgain {
-		return nil
-	}
-	return runInOrder(ctx, d.prepareProcedure, d.stop, d.save, d.start, d.commit)
-}
-
-// runOrRollBack runs stages that can be undone. If one fails, it rolls back the whole rollout.
+// runOrRollBack runs stages that can be undone. If one fails, it rolls back the whole rollout, unless the failure is a late
+// cancellation, or clients have been let in for good.
 func (d *driver) runOrRollBack(ctx context.Context, stages []stage[*group]) error {
 	failed, err := runStages(ctx, d.group, stages...)
 	if err == nil || d.group.trySkipSettling(ctx, failed, err) {
@@ -186,14 +169,6 @@ func (d *driver) runOrRollBack(ctx context.Context, stages []stage[*group]) erro
 		return d.completeFinal(ctx, failed, err)
 	}
 	return d.group.back(ctx, d.procedure.Back, failed, err)
-}
-
-// rollBackOnError rolls back the rollout if err, the result of a hook, is not nil.
-func (d *driver) rollBackOnError(ctx context.Context, err error) error {
-	if err == nil {
-		return nil
-	}
-	return d.group.back(ctx, d.procedure.Back, d.group.runs[0], err) // a hook belongs to no App, so its error is reported under the first
 }
 
 // end completes the results with the final state of each App. outcome is the error of the rollout, if any.
@@ -209,27 +184,4 @@ func (d *driver) end(ctx context.Context, outcome error) ([]Result, error) {
 
 	d.engine.logEnd(ctx, "apply", d.began, outcome)
 	return d.results, adviseRetry(ctx, outcome)
-}
-
-// trySkipSettling reports whether err is a cancellation that arrived after the last promotion. Such a cancellation causes no rollback. Instead,
-// trySkipSettling drops the remaining settle steps (the monitoring after a promotion) and adds a warning to failed, the run that returned err.
-func (g *group) trySkipSettling(ctx context.Context, failed *run, err error) bool {
-	isNotServingYet := func(r *run) bool {
-		hasClosedPorts := r.closed
-		return hasClosedPorts || slices.ContainsFunc(r.replicas, (*replica).unfinished)
-	}
-	isOnlyCancelled := cancelled(ctx, err) && !errors.As(err, new(*Failure))
-	isMajorUpgrade := g.upgrade != nil
-	if !isOnlyCancelled || isMajorUpgrade || slices.ContainsFunc(g.runs, isNotServingYet) {
-		return false
-	}
-
-	for _, r := range g.runs {
-		for _, rep := range r.replicas {
-			rep.todo = rep.todo.Without(plan.Settle)
-		}
-	}
-	failed.warn(completedAnywayTitle, "the apply stopped after the last replica was promoted. The rollout is complete, "+
-		"but the new instances were not monitored for the full settle_time.")
-	return true
 }

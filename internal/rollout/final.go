@@ -89,3 +89,26 @@ func (d *driver) completeFinal(ctx context.Context, failed *run, cause error) er
 	}
 	return f
 }
+
+// trySkipSettling reports whether err is a cancellation that arrived after the last promotion. Such a cancellation causes no rollback. Instead,
+// trySkipSettling drops the remaining settle steps (the monitoring after a promotion) and adds a warning to failed, the run that returned err.
+func (g *group) trySkipSettling(ctx context.Context, failed *run, err error) bool {
+	isNotServingYet := func(r *run) bool {
+		hasClosedPorts := r.closed
+		return hasClosedPorts || slices.ContainsFunc(r.replicas, (*replica).unfinished)
+	}
+	isOnlyCancelled := cancelled(ctx, err) && !errors.As(err, new(*Failure))
+	isMajorUpgrade := g.upgrade != nil
+	if !isOnlyCancelled || isMajorUpgrade || slices.ContainsFunc(g.runs, isNotServingYet) {
+		return false
+	}
+
+	for _, r := range g.runs {
+		for _, rep := range r.replicas {
+			rep.todo = rep.todo.Without(plan.Settle)
+		}
+	}
+	failed.warn(completedAnywayTitle, "the apply stopped after the last replica was promoted. The rollout is complete, "+
+		"but the new instances were not monitored for the full settle_time.")
+	return true
+}

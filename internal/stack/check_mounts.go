@@ -6,13 +6,10 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/dataloss"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
@@ -138,17 +135,4 @@ func (d deployed) targetOf(m remount) dataloss.Target {
 		return dataloss.Outdated
 	}
 	return dataloss.InUse
-}
-
-// checkTilde returns an error if volume v would replace a mounted home folder of the server. Version 4a513180 resolved ~ in an included Compose file
-// to a folder of the server, whereas such a path is now a volume, which would start empty.
-func (b appBuilder) checkTilde(service string, before renderer.App, v renderer.Volume) error {
-	folder := b.Project.Folders[v.Common.Key]
-	for _, device := range before.Devices {
-		if strings.HasPrefix(folder, "~") && app.IsHostPath(device) && device["path"] == v.Path {
-			return fmt.Errorf("%w: %s is the server's %s now, but %s is a volume. To keep using the data, write its absolute path. "+
-				"To start without it, set overrides = { %q = { start_empty = [%[2]q] } }", inventory.ErrRefused, v.Path, device["source"], folder, service)
-		}
-	}
-	return nil
 }

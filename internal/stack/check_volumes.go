@@ -4,7 +4,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
@@ -49,6 +52,19 @@ func (b appBuilder) checkSharedNames() error {
 				"Give the new volume another key", other, name, folders[key])
 		}
 		named[folders[key]] = name
+	}
+	return nil
+}
+
+// checkTilde returns an error if volume v would replace a mounted home folder of the server. Version 4a513180 resolved ~ in an included Compose file
+// to a folder of the server, whereas such a path is now a volume, which would start empty.
+func (b appBuilder) checkTilde(service string, before renderer.App, v renderer.Volume) error {
+	folder := b.Project.Folders[v.Common.Key]
+	for _, device := range before.Devices {
+		if strings.HasPrefix(folder, "~") && app.IsHostPath(device) && device["path"] == v.Path {
+			return fmt.Errorf("%w: %s is the server's %s now, but %s is a volume. To keep using the data, write its absolute path. "+
+				"To start without it, set overrides = { %q = { start_empty = [%[2]q] } }", inventory.ErrRefused, v.Path, device["source"], folder, service)
+		}
 	}
 	return nil
 }

@@ -32,30 +32,9 @@ func (f facts) prepareVolumes(want plan.Request, local map[string]map[string]str
 			continue
 		}
 
-		name, common := v.Common.Name(), *v.Common
-		common.Chmod = f.deployed.changedModes(common)
-		common.Pool = cmp.Or(f.deployed.volumes[name].Pool, common.Pool)
-
-		copied := f.deployed.copiedDigests(name)
-		// An earlier release of the provider kept a writable mounted file in the instance instead of a volume. The apply moves such a file into the
-		// volume, at the path common.Adopts.
-		moved, moves := f.movedFiles.byVolume[name]
-		if moves {
-			copied, common.Adopts = moved.copiedDigests, moved.pathByApp[want.App.Name]
-		}
-		wasImported := f.deployed.volumes[name].Config[app.KeyImported] != ""
-		if wasImported && copied == nil && len(common.Files) > 0 {
-			copied, common.Modes = local[name], nil // treat the local files as copied: they may be older than the import
-			request.warnings.Addf(volume.FileKept, "volume %s was imported, so it gets a file of its folder only when you next edit that file.", name)
-		}
-
-		// Write only the files whose digest differs from that of their last copy.
-		common.Copied = map[string]string{}
-		for path, digest := range copied {
-			common.Copied[path] = strings.TrimPrefix(digest, gonePrefix)
-		}
-		isCurrent := func(file renderer.File) bool { return common.Copied[file.Path] == file.Digest() && !moves }
-		common.Files = slices.DeleteFunc(slices.Clone(common.Files), isCurrent)
+		name := v.Common.Name()
+		common, copied, warnings := f.withPendingFiles(*v.Common, want.App.Name, local[name])
+		request.warnings.Add(warnings...)
 		if v.ReadOnly && f.change.isMountedWritable(name) {
 			common.Files, common.Modes = nil, nil // leave the files to the service that writes, which must own them
 		}
@@ -71,6 +50,37 @@ func (f facts) prepareVolumes(want plan.Request, local map[string]map[string]str
 		request.want.App.Volumes[n].Common = &common
 	}
 	return request
+}
+
+// withPendingFiles returns a volume with only the files that the apply has to write. copied has the digests of the last copy, as they are stored.
+func (f facts) withPendingFiles(v renderer.CommonVolume, appName string, local map[string]string) (
+	_ renderer.CommonVolume, copied map[string]string, warnings app.Warnings,
+) {
+	stored := f.deployed.volumes[v.Name()]
+	v.Pool = cmp.Or(stored.Pool, v.Pool)
+	v.Chmod = f.deployed.changedModes(v)
+
+	copied = f.deployed.copiedDigests(v.Name())
+	moved, moves := f.movedFiles.byVolume[v.Name()]
+	if moves {
+		copied = moved.copiedDigests
+		v.Adopts = moved.pathByApp[appName]
+	}
+	isFreshImport := stored.Config[app.KeyImported] != "" && copied == nil
+	if isFreshImport && len(v.Files) > 0 { // the local files may be older than the import, so they count as copied
+		copied = local
+		v.Modes = nil
+		warnings.Addf(volume.FileKept, "volume %s was imported, so it gets a file of its folder only when you next edit that file.", v.Name())
+	}
+
+	v.Copied = map[string]string{}
+	for path, digest := range copied {
+		v.Copied[path] = strings.TrimPrefix(digest, gonePrefix)
+	}
+	if !moves {
+		v.Files = slices.DeleteFunc(slices.Clone(v.Files), func(file renderer.File) bool { return v.Copied[file.Path] == file.Digest() })
+	}
+	return v, copied, warnings
 }
 
 // changedModes returns the paths in the volume that need a chmod: those that have become private (unreadable for other users) or public since the last
@@ -103,26 +113,24 @@ func (c Change) isMountedWritable(name string) bool {
 // Nothing is deleted if a service can write to the volume. Nor is anything deleted if there are no local files at all, because the folder is then
 // more likely missing than emptied.
 func (c Change) copiedAfter(name string, copied, local map[string]string) (now map[string]string, removed []string, warnings app.Warnings) {
-	now = map[string]string{}
-	maps.Copy(now, local)
-	gone := slices.DeleteFunc(slices.Sorted(maps.Keys(copied)), func(path string) bool {
-		return now[path] != "" || strings.HasPrefix(copied[path], gonePrefix)
-	})
+	if isFolderMissing := len(local) == 0; isFolderMissing {
+		return copied, nil, nil
+	}
 
-	switch missing := len(now) == 0; {
-	case len(gone) == 0:
-	case missing:
-		maps.Copy(now, copied)
-	case !c.isMountedWritable(name):
+	gone := slices.DeleteFunc(slices.Sorted(maps.Keys(copied)), func(path string) bool {
+		return local[path] != "" || strings.HasPrefix(copied[path], gonePrefix)
+	})
+	if len(gone) > 0 && !c.isMountedWritable(name) {
 		removed = gone
 		warnings.Addf(app.DeletedFileTitle, "volume %s loses %s, which its folder no longer has. "+
 			"If that is only missing in this copy of the configuration, bring it here first.", name, strings.Join(gone, ", "))
-	default:
+	} else if len(gone) > 0 {
 		warnings.Addf("Deleted files are kept", "volume %s keeps %s, because a service can write to it. "+
 			"Delete them in the instance, or mount the folder with :ro.", name, inventory.Joined(gone))
 	}
 
 	// Keep the digests of the files that stay in the volume although they are gone locally.
+	now = maps.Clone(local)
 	for path, digest := range copied {
 		if now[path] == "" && !slices.Contains(removed, path) {
 			now[path] = gonePrefix + strings.TrimPrefix(digest, gonePrefix)

@@ -220,7 +220,7 @@ var tables = []table{
 	},
 	{
 		path:  "internal/stack/check_volumes_test.go",
-		rules: []string{"check_volumes.go checkVolumeNames checkSharedNames", "check.go checkEnv", "check_mounts.go checkTilde"},
+		rules: []string{"check_volumes.go checkVolumeNames checkSharedNames checkTilde", "check.go checkEnv"},
 	},
 	{path: "internal/stack/request_imports_test.go", rules: []string{"request_imports.go withDataChecks needsNoImport"}},
 	{path: "internal/stack/request_folders_test.go", rules: []string{"request_folders.go expectedDataIn newFolders"}},
@@ -267,8 +267,8 @@ var tables = []table{
 
 	// Backups.
 	{path: "internal/operation/recovery/catalog_test.go", rules: []string{"catalog.go choose latest baseFor"}},
-	{path: "internal/operation/recovery/point_test.go", rules: []string{"point.go checkReturn", "find.go checkVersions"}},
-	{path: "internal/operation/recovery/check_test.go", rules: []string{"check.go checkPool", "find.go downloadsBuild"}},
+	{path: "internal/operation/recovery/point_test.go", rules: []string{"point.go checkReturn", "check_images.go checkVersions currentVersionOf"}},
+	{path: "internal/operation/recovery/check_test.go", rules: []string{"check.go checkPool", "check_images.go downloadsBuild"}},
 	{path: "internal/operation/sandbox/check_test.go", rules: []string{"check.go validationErrors", "rehearsal.go poolProblems"}},
 	{path: "internal/operation/recovery/decide_test.go", rules: []string{"decide.go"}},
 	{path: "internal/operation/recovery/decide_folder_test.go", rules: []string{"decide_folder.go"}},
@@ -297,7 +297,7 @@ var tables = []table{
 	{path: "internal/guest/launcher/nat/nat_test.go", rules: []string{"nat.go forwardsTo Classify isOutdated matches"}},
 	{path: "internal/guest/launcher/nat/wait_test.go", rules: []string{"wait.go", "instance.go"}},
 	{path: "internal/server/network/surplus_test.go", rules: []string{"surplus.go"}},
-	{path: "internal/stack/deploy/stack_test.go", rules: []string{"stack.go layoutAfter"}},
+	{path: "internal/stack/deploy/stack_test.go", rules: []string{"network.go layoutAfter"}},
 	{
 		path: "internal/server/network/firewall_test.go",
 		rules: []string{

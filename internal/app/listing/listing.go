@@ -27,16 +27,15 @@ type Listing struct {
 	Exposed  []string            `json:"exposed,omitempty"`  // such as "80/tcp" or "7000-7010/udp"
 	Networks map[string][]string `json:"networks,omitempty"` // the service's host names, by network
 	Joins    string              `json:"joins,omitempty"`    // the App whose network namespace the service shares
-	// SecretLabels lists the names of the labels that contain a secret and are left out of Labels.
-	// With share_secret_labels, they stay in Labels instead, and Reveal fills in their values.
+	// SecretLabels lists the names of the labels that are left out of Labels because they contain a secret. With share_secret_labels, none is.
 	SecretLabels []string `json:"secret,omitempty"`
 	// Hidden leaves the service out of all API responses, because one of the omitted SecretLabels may be the one that makes a proxy require a login.
 	Hidden bool `json:"hidden,omitempty"`
 	// Closed lists the service with its labels, but with an address that no proxy can reach. It is set during an update in which a proxy could
 	// otherwise route requests to a new version according to outdated labels.
 	Closed bool `json:"closed,omitempty"`
-	// Unrevealed is the Digest of the listing before Reveal. It is empty unless a label contains a value from the write-only argument secrets_wo.
-	Unrevealed string `json:"unrevealed,omitempty"`
+	// PublicDigest is set if a label has a value from the write-only argument secrets_wo. It is the digest of the listing with placeholders instead.
+	PublicDigest string `json:"unrevealed,omitempty"`
 }
 
 // Reveal returns a copy of the listing in which the placeholders in the labels are replaced with the values from secrets_wo. The function reveal
@@ -48,7 +47,7 @@ func (l Listing) Reveal(reveal func(texts ...string) []string) Listing {
 		labels[texts[0]] = texts[1]
 	}
 	if !maps.Equal(labels, l.Labels) {
-		l.Unrevealed = Digest(l.Text())
+		l.PublicDigest = Digest(l.Text())
 		l.Labels = labels
 	}
 	return l
@@ -59,8 +58,8 @@ func Digest(text string) string {
 	switch l, _ := Parse(text); {
 	case l.Closed:
 		return "closed" // differs from the digest of every listing that isn't closed
-	case l.Unrevealed != "":
-		return l.Unrevealed
+	case l.PublicDigest != "":
+		return l.PublicDigest
 	}
 	return fmt.Sprintf("%.8x", sha256.Sum256([]byte(text)))
 }
@@ -78,21 +77,4 @@ func Of(config map[string]string) (l Listing, ok bool) { return Parse(config[Key
 func Parse(text string) (l Listing, isValid bool) {
 	err := json.Unmarshal([]byte(text), &l)
 	return l, err == nil
-}
-
-// Paths in the agent's instance.
-const (
-	// Program is the path of the agent's executable. The executable serves the Docker API when it is started under this name.
-	Program = "/usr/local/bin/docker-api"
-	// Address is the socket on which the agent listens. It is an abstract Unix socket, which needs no folder and leaves no file behind.
-	Address = "@docker"
-)
-
-// AgentDevice is the name of the proxy device that forwards ServerFile to the agent.
-const AgentDevice = "socket"
-
-// ServerFile returns the path of the socket file, on every node, through which services reach the homelabops_docker_socket with the given ID. Only
-// root can open the file.
-func ServerFile(id string) string {
-	return fmt.Sprintf("/run/homelabops-docker-%.8x.sock", sha256.Sum256([]byte(id)))
 }

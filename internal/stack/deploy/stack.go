@@ -12,11 +12,8 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/links"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retained"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
@@ -46,45 +43,6 @@ func Volumes(ctx context.Context, e *rollout.Engine, stack string, pools []strin
 	return e.Volumes(pools).OfOwner(ctx, stack)
 }
 
-// The values for the argument deletesOthers of connect.
-const (
-	deleteOtherBridges = true
-	keepOtherBridges   = false
-)
-
-// connect creates and configures the bridges of a layout, and retries after temporary errors. If deletesOthers is set, it deletes the stack's other bridges.
-func connect(ctx context.Context, e *rollout.Engine, n network.Network, l network.Layout, deletesOthers bool) error {
-	return retry.WhileTemporary(ctx, e.Clock, func() error { return n.Connect(ctx, e.Incus, e.LockNetworks, l, deletesOthers) })
-}
-
-// hasAddresses reports whether the stack has fixed addresses before or after the apply. Only such a stack has links and fences.
-func (s Stack) hasAddresses() bool {
-	return slices.ContainsFunc(slices.Concat(s.Layout, s.FormerLayout), func(m network.Member) bool { return m.HasFixedAddress })
-}
-
-// Connect prepares the network for the rollout, during which both the old and the new instances must be able to run. It returns a copy of the stack whose
-// services have the fixed addresses of their new instances.
-func (s Stack) Connect(ctx context.Context, e *rollout.Engine, stackLinks *Links) (Stack, error) {
-	err := connect(ctx, e, s.Network, slices.Concat(s.Layout, s.FormerLayout), keepOtherBridges)
-	if err != nil || !s.hasAddresses() {
-		return s, err
-	}
-
-	if err := move.ProvideFences(ctx, e, s.Network, s.FencedNodes); err != nil {
-		return s, err
-	}
-	addressed, err := s.assignAddresses(ctx, e)
-	if err != nil {
-		return s, err
-	}
-	s.Services = addressed
-
-	if err := stackLinks.Provide(ctx, s.Services, includePlanned); err != nil {
-		return s, err
-	}
-	return s, stackLinks.Await(ctx)
-}
-
 // AfterMove returns the stack for the main rollout, after a separate rolling update has moved the services that only change nodes. In the result, those
 // services use the given strategy, and FormerLayout already contains their new layout.
 func (s Stack) AfterMove(strategy plan.StackStrategy) Stack {
@@ -100,38 +58,6 @@ func (s Stack) AfterMove(strategy plan.StackStrategy) Stack {
 		s.FormerLayout = append(slices.DeleteFunc(slices.Clone(s.FormerLayout), isOwn), s.Layout[slices.IndexFunc(s.Layout, isOwn)])
 	}
 	return s
-}
-
-// applyFinalLayout changes the network to layout l, and deletes the bridges that are not in it. It deletes the links of those bridges first, because Incus
-// can't delete a bridge that is in use.
-func applyFinalLayout(ctx context.Context, e *rollout.Engine, n network.Network, l network.Layout) error {
-	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
-	if err != nil {
-		return err
-	}
-
-	// A link's tag app.KeyLink holds the name of its bridge.
-	stays := func(raw incus.Instance) bool {
-		return slices.ContainsFunc(l.Bridges(), func(b network.Bridge) bool { return n.ForBridge(b).Name() == raw.Config[app.KeyLink] })
-	}
-	if err := links.Delete(ctx, e, slices.DeleteFunc(links.Of(project, n.Owner), stays)); err != nil {
-		return err
-	}
-
-	return connect(ctx, e, n, l, deleteOtherBridges)
-}
-
-// finishNetwork adjusts the bridges, their links and the fences to a layout.
-func (s Stack) finishNetwork(ctx context.Context, e *rollout.Engine, l network.Layout) error {
-	if !s.hasAddresses() {
-		return connect(ctx, e, s.Network, l, deleteOtherBridges)
-	}
-
-	errs := []error{applyFinalLayout(ctx, e, s.Network, l), (&Links{Engine: e, Network: s.Network}).Provide(ctx, s.Services, existingOnly)}
-	if s.OnCluster {
-		errs = append(errs, move.DeleteUnusedFences(ctx, e, s.Network))
-	}
-	return errors.Join(errs...)
 }
 
 // Finish cleans up after a rollout, even if ctx is cancelled. It adjusts the network to the remaining instances. It then tags the volumes if the rollout
@@ -152,36 +78,19 @@ func (s Stack) Finish(ctx context.Context, e *rollout.Engine, results []rollout.
 	}
 
 	errs = append(errs, s.finishNetwork(ctx, e, s.layoutAfter(results, applyErr)))
+	return errors.Join(append(errs, s.finishVolumes(ctx, e.Volumes(pools), applyErr))...)
+}
 
-	store := e.Volumes(pools)
+func (s Stack) finishVolumes(ctx context.Context, store *volume.Store, applyErr error) error {
 	volumes, err := store.OfOwner(ctx, s.Network.Owner)
 	for name, v := range volumes {
 		if applyErr != nil {
-			errs = append(errs, store.DeleteUnused(ctx, v))
+			err = errors.Join(err, store.DeleteUnused(ctx, v))
 		} else {
-			errs = append(errs, store.Tag(ctx, v, s.Tags[name]))
+			err = errors.Join(err, store.Tag(ctx, v, s.Tags[name]))
 		}
 	}
-	return errors.Join(append(errs, err)...)
-}
-
-// layoutAfter returns the network layout that the remaining instances need after an apply, or nil if the network is to be deleted.
-func (s Stack) layoutAfter(results []rollout.Result, applyErr error) network.Layout {
-	hasInstances := slices.ContainsFunc(results, func(r rollout.Result) bool { return !r.App.Empty() })
-	begun := slices.ContainsFunc(results, func(r rollout.Result) bool { return r.Begun })
-	isNew := len(s.FormerLayout) == 0
-
-	switch {
-	case s.IsFormerPartial: // FormerLayout is incomplete, so the network can't return to it
-		return s.Layout
-	case isNew && !hasInstances:
-		return nil
-	case isNew, applyErr == nil:
-		return s.Layout
-	case !begun, errors.Is(applyErr, rollout.ErrRolledBack):
-		return s.FormerLayout
-	}
-	return slices.Concat(s.Layout, s.FormerLayout) // the rollout failed without a rollback, so instances of both versions may remain
+	return err
 }
 
 // RecordNames tags the volumes of a stack with their Docker names, so that the stack can find them after it is renamed. named maps each Docker name to the
@@ -206,7 +115,7 @@ func Disconnect(ctx context.Context, e *rollout.Engine, n network.Network, pools
 		warnings = append(warnings, app.Warningf(volume.Kept, "volume %s was kept with its data. A new stack of this name "+
 			"will use it again. To delete it, run `incus storage volume delete %s %[1]s`.", name, volumes[name].Pool))
 	}
-	if err := applyFinalLayout(ctx, e, n, nil); err != nil {
+	if err := reduceToLayout(ctx, e, n, nil); err != nil {
 		return warnings, err
 	}
 	return warnings, move.DeleteUnusedFences(ctx, e, n)
