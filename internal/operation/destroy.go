@@ -160,7 +160,8 @@ func cleanUpAfterDestroy(ctx context.Context, e *rollout.Engine, removal Removal
 
 // keptFolderWarnings returns a warning for each folder in shared storage that outlives the stack.
 func keptFolderWarnings(ctx context.Context, e *rollout.Engine, stack string) (warnings app.Warnings) {
-	history, _ := retained.On(e).ReadOutsideHistory(ctx, retained.Workload{Name: stack, IsStack: true}) // recordBeforeDestroy has already reported such an error
+	// recordBeforeDestroy has already reported an error.
+	history, _ := retained.On(e).ReadOutsideHistory(ctx, retained.Workload{Name: stack, IsStack: true})
 	for _, folder := range history.SharedPaths() {
 		warnings.Addf(volume.Kept, "the folder %s in shared storage was kept with its data. A new stack of this name will use it again. "+
 			"If you delete it, that stack needs start_empty for the volume.", folder)

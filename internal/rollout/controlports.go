@@ -139,7 +139,8 @@ func (e *Engine) MarkUnguarded(ctx context.Context, want plan.DesiredState, seen
 	if err != nil {
 		return nil
 	}
-	changes, err := e.newScope(seen.Name).portFilters(seen.Name).Outdated(ctx, seen.Project, portfilter.Exactly(controlport.PortsOf(kind, want.App, want.Endpoint)))
+	filters := e.newScope(seen.Name).portFilters(seen.Name)
+	changes, err := filters.Outdated(ctx, seen.Project, portfilter.Exactly(controlport.PortsOf(kind, want.App, want.Endpoint)))
 	if errors.Is(err, portfilter.ErrNodeOffline) {
 		warnings.Addf("Control ports are open", "%s. Turn that node on, or remove it from the cluster, and apply.", err)
 	}

@@ -94,16 +94,9 @@ func (c *creation) create(ctx context.Context) error {
 	rep := c.rep
 	rep.deadline = c.Clock.Now().Add(c.want.Rollout.HealthyDeadline)
 	if left := rep.Candidate; left != nil {
-		rep.next.Seen = left
-		rep.node = left.Node
-		rep.found.Name = left.Config[app.KeyFound]
-		rep.stage, rep.next.Started = started, true
-		// Adopt the candidate by tagging it with our run ID. If the run that created it is still active, it sees the new ID and stops.
-		tags := map[string]string{app.KeyRun: c.id, app.KeyFirstRun: left.FirstRun(), app.KeyPending: c.group.rolloutID}
-		tags[launcher.HoldKey] = holderOf(c.run).holdTag(rep)
-		tags[app.KeyRebuilds] = cmp.Or(left.Config[app.KeyRebuilds], rep.creation.rebuildsTag())
-		return c.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, tags)
+		return c.reuse(ctx, left)
 	}
+
 	binding, inPlace := rep.want.Spec.InPlace.Binding, rep.want.Spec.InPlace.Files
 	if binding != "" {
 		var err error
@@ -117,18 +110,20 @@ func (c *creation) create(ctx context.Context) error {
 	}
 	rep.want.Spec = rep.next.App.WrittenPaths.Apply(rep.want.Spec)
 	files := slices.Concat(rep.want.Spec.Files, inPlace, c.containers.Files(rep.want.Spec))
-	issuer, issues := c.kind.(renderer.Issuer)
+
 	post := c.post()
-	m, key := monitoringOf(c.run), rep.Replica.Key
-	post.Config = inventory.Patched(post.Config, m.tags(ctx, key, post.Config, m.watchOf(ctx, key, post.Config)))
-	records, err := rep.creation.recordsFor(ctx, post.Config)
+	m := monitoringOf(c.run)
+	post.Config = inventory.Patched(post.Config, m.tags(ctx, rep.next.App, post.Config, m.watchOf(ctx, rep.next.App, post.Config)))
+	records, err := c.recordsFor(ctx, post.Config)
 	if err != nil {
 		return err
 	}
 	files = append(files, records...)
 	rep.log = logs.In(post.Devices)
+
 	fills := c.image.IsOCI && rep.volumes.Unused()
 	// Create and start the instance in one request if nothing has to be done in between.
+	_, issues := c.kind.(renderer.Issuer)
 	needsMore := len(files) > 0 || issues || c.image.IsOCI
 	post.Start = c.site.StartsOnCreate && !needsMore && rep.node != "" && c.plan.Strategy != plan.Recreate
 	node := ""
@@ -143,18 +138,39 @@ func (c *creation) create(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	rep.stage = created
 	rep.deadline = c.Clock.Now().Add(c.want.Rollout.HealthyDeadline) // a slow server takes minutes to unpack an image
 	if rep.requested.creation.Started {
 		rep.stage, rep.next.Started = started, true
 		return nil
 	}
+	return c.populate(ctx, files, fills)
+}
+
+// reuse continues with the candidate that an earlier apply has left.
+func (c *creation) reuse(ctx context.Context, left *inventory.Instance) error {
+	rep := c.rep
+	rep.next.Seen = left
+	rep.node = left.Node
+	rep.found.Name = left.Config[app.KeyFound]
+	rep.stage, rep.next.Started = started, true
+	// Adopt the candidate by tagging it with our run ID. If the run that created it is still active, it sees the new ID and stops.
+	tags := map[string]string{app.KeyRun: c.id, app.KeyFirstRun: left.FirstRun(), app.KeyPending: c.group.rolloutID}
+	tags[launcher.HoldKey] = holderOf(c.run).holdTag(rep)
+	tags[app.KeyRebuilds] = cmp.Or(left.Config[app.KeyRebuilds], c.rebuildsTag())
+	return c.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, tags)
+}
+
+// populate gives the stopped new instance its files. If fills is set, its unused volumes first get the content that the image has at their paths.
+func (c *creation) populate(ctx context.Context, files []renderer.File, fills bool) error {
+	rep := c.rep
 	if fills {
 		if err := rep.volumes.Fill(ctx, rep.next.Name, rep.next.App.WrittenPaths); err != nil {
 			return err
 		}
 	}
-	if issues {
+	if issuer, issues := c.kind.(renderer.Issuer); issues {
 		issued, err := issuer.Issue(rep.next.App, rep.identity(), c.Clock.Now())
 		if err != nil {
 			return fmt.Errorf("could not generate its files: %w", err)
@@ -233,10 +249,10 @@ func (c *creation) post() incus.InstancesPost {
 	candidate.Tags[app.KeyPages] = rep.next.BaselinePages.Text()
 	candidate.Tags[listing.Key] = listing.WithClosed(c.want.Listing, c.want.ClosesRoutes)
 	candidate.Tags[app.KeyRestored] = c.returnsTo()
-	candidate.Tags[app.KeyRejected] = rep.creation.rejectedTag()
+	candidate.Tags[app.KeyRejected] = c.rejectedTag()
 	candidate.Tags[app.KeyPendingReturn] = c.undoPoint
-	candidate.Tags[app.KeyAvoidedNodes] = rep.creation.avoidsTag()
-	candidate.Tags[app.KeyRebuilds] = rep.creation.rebuildsTag()
+	candidate.Tags[app.KeyAvoidedNodes] = c.avoidsTag()
+	candidate.Tags[app.KeyRebuilds] = c.rebuildsTag()
 	candidate.Tags[launcher.HoldKey] = holderOf(c.run).holdTag(rep)
 	if rep.Current == nil && c.want.App.IsService() {
 		candidate.Tags[app.KeyFirstImage] = c.want.App.Image
@@ -280,56 +296,4 @@ func (c *creation) start(ctx context.Context) error {
 	}
 	rep.requested.start = ctx.Err() != nil || retry.Temporary(err)
 	return err
-}
-
-// stopNew stops the new instance, because only stopped instances can be renamed. The old instance still serves.
-func (c *creation) stopNew(ctx context.Context) error {
-	if c.rep.next.Name == c.rep.Instance {
-		return nil
-	}
-	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
-	defer stop()
-	return c.instances.Stop(ctx, c.rep.next.Name, c.want.App.VM)
-}
-
-// renameNew transfers the old instance's name and MAC addresses, and thus its IP addresses, to the new instance. Both must be stopped.
-func (c *creation) renameNew(ctx context.Context) error {
-	rep := c.rep
-	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout+c.instances.StopTimeout)
-	defer stop()
-	var addresses map[string]string
-	if rep.Steps.Has(plan.SuspendOld) {
-		addresses = inventory.HardwareAddresses(rep.Current.Config) // the original MAC addresses: suspendOld has replaced them on the old instance
-	}
-	if aside := app.WithGeneration(rep.Instance, rep.Current.Tags.Generation); rep.Current.Name != aside {
-		var err error
-		rep.Current, err = c.renamed(ctx, rep.Current, aside, nil)
-		if err != nil {
-			return err
-		}
-	}
-	if rep.next.Name == rep.Instance {
-		return nil
-	}
-	if rep.stage == started { // an earlier apply started it
-		if err := c.instances.Stop(ctx, rep.next.Name, c.want.App.VM); err != nil {
-			return err
-		}
-	}
-	var err error
-	if rep.next.Name, err = c.instances.Rename(ctx, rep.next.Name, rep.Instance, addresses); err != nil {
-		return err
-	}
-	rep.next.Reset()
-	rep.stage = created
-	if rep.inheritsAddress() {
-		if err := c.instances.SetAddress(ctx, rep.next.Name, rep.spot.Address, c.containers.StaticGateway()); err != nil {
-			return err
-		}
-	}
-	rep.deadline = c.Clock.Now().Add(c.want.Rollout.HealthyDeadline)
-	if !c.lacksFiles {
-		return nil
-	}
-	return c.pushFiles(ctx)
 }

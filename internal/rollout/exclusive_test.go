@@ -106,7 +106,8 @@ func TestPlanSaysThatItRestoresSnapshots(t *testing.T) {
 		result := s.Must(s.Upgrade("1.0.0"))
 		if p := result.Plan; p.Strategy != plan.Recreate || p.Downtime == "" ||
 			!slices.Contains(p.Describe(), "restore the volumes of web-g0 to their state before the interrupted update (a snapshot keeps newer data)") {
-			t.Errorf("the plan is %s with downtime %q and steps %v, want recreate with a downtime and a step that restores", p.Strategy, p.Downtime, p.Describe())
+			t.Errorf("the plan is %s with downtime %q and steps %v, want recreate with a downtime and a step that restores",
+				p.Strategy, p.Downtime, p.Describe())
 		}
 		s.Data = "before"
 		s.CheckData("afterwards")

@@ -110,7 +110,9 @@ func (h holder) admittedSenders(rep *replica) (all []netip.Prefix) {
 		for _, peer := range other.replicas {
 			// If the replicas of an App are replaced one by one, the others keep serving, and may form a cluster with the new instance.
 			isSibling := !h.isInJointRollout() && peer != rep
-			if address := holderOf(other).addressOf(peer); address.Is4() && (isSibling || (!holderOf(other).canHold(peer) && !holderOf(other).holdFactsOf(peer).isOutsider())) {
+			ofPeer := holderOf(other)
+			isUnmarkedInsider := !ofPeer.canHold(peer) && !ofPeer.holdFactsOf(peer).isOutsider()
+			if address := ofPeer.addressOf(peer); address.Is4() && (isSibling || isUnmarkedInsider) {
 				all = append(all, netip.PrefixFrom(address, address.BitLen()))
 			}
 		}
@@ -134,7 +136,8 @@ func (h holder) blocksNeighbours() bool {
 
 // isHeldOut reports whether a replica's kept instance can't reach the other instances until clients are let in. Its checks have to wait until then.
 func (h holder) isHeldOut(rep *replica) bool {
-	return !rep.Creates() && h.holdFactsOf(rep).isOutsider() && slices.ContainsFunc(h.group.runs, func(other *run) bool { return holderOf(other).blocksNeighbours() })
+	blocks := func(other *run) bool { return holderOf(other).blocksNeighbours() }
+	return !rep.Creates() && h.holdFactsOf(rep).isOutsider() && slices.ContainsFunc(h.group.runs, blocks)
 }
 
 // decideWhoKeepsRunning makes an App stop for the update if it should keep running, but can't hold back its clients while it does.

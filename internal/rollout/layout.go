@@ -5,6 +5,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/redundancy"
@@ -47,19 +48,19 @@ func (m monitoring) layoutTag() string {
 //   - an instance that checks itself;
 //   - a cluster, which is inspected as a whole;
 //   - a Compose service, whose check may contain a secret.
-func (m monitoring) checkTag(ctx context.Context, key string, config map[string]string) string {
+func (m monitoring) checkTag(ctx context.Context, a renderer.App, config map[string]string) string {
 	isHelper := app.IsAgent(config) || config[app.KeyLinkOf] != ""
 	checksItself := instance.IsWatched(config)
 	isCluster := m.plan.Class.AllowsRolling() // the classes of Peers, and also app.ScaleOut
 	if isHelper || checksItself || isCluster || m.want.App.IsService() {
 		return ""
 	}
-	w := health.WatchOf(ctx, m.kind, m.want.AppOf(key), config, m.want.Watch.Timing, m.want.Health.Timeout)
+	w := health.WatchOf(ctx, m.kind, a, config, m.want.Watch.Timing, m.want.Health.Timeout)
 	return redundancy.Check{Probes: w.Probes, Timeout: w.Timeout, StartPeriod: w.StartPeriod}.Text()
 }
 
 // tags returns the tags that describe how a replica's instance is checked between applies. An empty value means that the tag is absent.
 // watch is the health check that the instance runs by itself.
-func (m monitoring) tags(ctx context.Context, key string, config map[string]string, watch launcher.Watch) map[string]string {
-	return map[string]string{launcher.WatchKey: watch.Text(), app.KeyCheck: m.checkTag(ctx, key, config), app.KeyLayout: m.layoutTag()}
+func (m monitoring) tags(ctx context.Context, a renderer.App, config map[string]string, watch launcher.Watch) map[string]string {
+	return map[string]string{launcher.WatchKey: watch.Text(), app.KeyCheck: m.checkTag(ctx, a, config), app.KeyLayout: m.layoutTag()}
 }

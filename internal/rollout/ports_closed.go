@@ -49,7 +49,8 @@ func closePorts(r *run, ctx context.Context) error {
 		return nil
 	}
 	// Where possible, new connections wait during the downtime instead of being refused.
-	holderOf(r).makeClientsWait(ctx, holderOf(r).continuingInstances(func(rep *replica) *inventory.Instance { return rep.Current })...)
+	h := holderOf(r)
+	h.makeClientsWait(ctx, h.continuingInstances(func(rep *replica) *inventory.Instance { return rep.Current })...)
 
 	r.closed = true
 	r.closedAt = r.Clock.Now()
@@ -116,7 +117,8 @@ func openPorts(r *run, ctx context.Context) error {
 func closePortsAgain(b *rollback, ctx context.Context) error {
 	mayBeOpen := b.group.commitSent || (b.closed && b.want.LetsClientsInEarly()) // openPorts runs right after the commit is sent
 	if mayBeOpen {
-		holderOf(b.run).makeClientsWait(ctx, holderOf(b.run).continuingInstances(func(rep *replica) *inventory.Instance { return cmp.Or(rep.next.Seen, rep.Current) })...)
+		h := holderOf(b.run)
+		h.makeClientsWait(ctx, h.continuingInstances(func(rep *replica) *inventory.Instance { return cmp.Or(rep.next.Seen, rep.Current) })...)
 		_ = b.router.ClosePortsAtOnce(ctx) // a failure is harmless, because the instances are about to stop
 	}
 	return nil

@@ -116,7 +116,8 @@ func (u *undo) hasRestoredVolumes() bool {
 func (g *group) lostWritesTexts() []string {
 	mayHaveLetIn := func(r *run) bool {
 		old := r.seen.First()
-		wasHeld := old != nil && forecastOf(r).whyCannotHold(old) == "" && !r.want.LetsClientsInEarly() && !slices.ContainsFunc(r.replicas, (*replica).isPromoted)
+		canHold := old != nil && forecastOf(r).whyCannotHold(old) == ""
+		wasHeld := canHold && !r.want.LetsClientsInEarly() && !slices.ContainsFunc(r.replicas, (*replica).isPromoted)
 		return !r.want.ProtectsWrites() && !wasHeld
 	}
 	if !slices.ContainsFunc(g.runs, mayHaveLetIn) {

@@ -240,7 +240,7 @@ func (r *run) commitWatches(ctx context.Context) error {
 			config[app.KeyUnanswered] = strconv.Itoa(port)
 		}
 		m := monitoringOf(r)
-		tags := m.tags(ctx, rep.Replica.Key, config, m.committedWatchOf(ctx, rep.Replica.Key, config))
+		tags := m.tags(ctx, rep.next.App, config, m.committedWatchOf(ctx, rep.next.App, rep.want.Spec, config))
 		maps.DeleteFunc(tags, func(key, value string) bool { return config[key] == value })
 		if len(tags) == 0 {
 			continue

@@ -162,7 +162,8 @@ func TestReplicaThatLeftJoinsTheClusterAgain(t *testing.T) {
 		w.Prior.Generations = map[string]int{"0": 0, "1": 0, "2": 0}
 		result, err := s.Apply(t.Context(), rollouttest.ToUpdate(w))
 		if voters, alive := s.Quorum.CountVoters(); err != nil || voters != 3 || alive != 3 {
-			t.Errorf("after the next apply, the cluster has %d voters, %d of them running, want 3 running voters (error: %v; plan: %v): %s; %s", voters, alive, err, result.Plan.Describe(), s.Quorum.Has(), s.Has())
+			t.Errorf("after the next apply, the cluster has %d voters, %d of them running, want 3 running voters (error: %v; plan: %v): %s; %s",
+				voters, alive, err, result.Plan.Describe(), s.Quorum.Has(), s.Has())
 		}
 	})
 }

@@ -65,7 +65,11 @@ func TestPlanShowsWhereDataMoves(t *testing.T) {
 		if p.Strategy != plan.Recreate || !strings.Contains(p.Downtime, "copy data") {
 			t.Errorf("the strategy is %s with downtime %q, want recreate with the time to copy data", p.Strategy, p.Downtime)
 		}
-		if want := []string{"stop the old instance web", "snapshot the volumes of the old instance web", "copy " + data, "create the new instance web", "start the new instance web"}; !slices.Equal(p.Describe()[:5], want) {
+		want := []string{
+			"stop the old instance web", "snapshot the volumes of the old instance web", "copy " + data, "create the new instance web",
+			"start the new instance web",
+		}
+		if !slices.Equal(p.Describe()[:5], want) {
 			t.Errorf("unexpected steps: %v", p.Describe())
 		}
 		s.expectMoved("afterwards")

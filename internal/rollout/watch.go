@@ -35,12 +35,12 @@ func monitoringOf(r *run) monitoring {
 
 // watchOf returns the watch for a replica's instance while its rollout can still fail. config is the instance's configuration. The watch is empty if
 // the instance can't check itself.
-func (m monitoring) watchOf(ctx context.Context, key string, config map[string]string) launcher.Watch {
+func (m monitoring) watchOf(ctx context.Context, a renderer.App, config map[string]string) launcher.Watch {
 	if !instance.IsWatched(config) {
 		return launcher.Watch{}
 	}
 
-	w := health.WatchOf(ctx, m.kind, m.want.AppOf(key), config, m.want.Watch.Timing, m.want.Health.Timeout)
+	w := health.WatchOf(ctx, m.kind, a, config, m.want.Watch.Timing, m.want.Health.Timeout)
 	_, isCluster := m.kind.(members.Type)
 	// Only interchangeable replicas that get connections, within a stack or through published ports, can stand in for each other.
 	hasIndependentReplicas := len(m.want.ReplicaList()) > 1 && !isCluster
@@ -52,9 +52,9 @@ func (m monitoring) watchOf(ctx context.Context, key string, config map[string]s
 
 // committedWatchOf returns the watch for after the commit, when the rollout can no longer fail. It adds the reactions that would interfere with a health
 // gate: restarting an unhealthy program, and passing its connections to another replica.
-func (m monitoring) committedWatchOf(ctx context.Context, key string, config map[string]string) launcher.Watch {
-	w := m.watchOf(ctx, key, config)
-	if m.want.Watch.Restarts && m.whyNoRestart(m.plan.Rendered[key].Spec, w) == "" {
+func (m monitoring) committedWatchOf(ctx context.Context, a renderer.App, spec renderer.Spec, config map[string]string) launcher.Watch {
+	w := m.watchOf(ctx, a, config)
+	if m.want.Watch.Restarts && m.whyNoRestart(spec, w) == "" {
 		w.RestartTimeout = cmp.Or(m.want.App.Lifecycle.StopTimeout, retry.StopTimeout) // the time that the program gets to stop
 	}
 

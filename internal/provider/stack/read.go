@@ -49,7 +49,8 @@ func (o *stackWorkload) Refresh(ctx context.Context) (saved any, diags diag.Diag
 	// The stack is gone only if neither its instances nor its network exist. In that case, also warn about its volumes that have disappeared.
 	if o.memory.Services.Empty() {
 		if exists, err := m.network(o.Connection.Project).Exists(ctx, o.Connection.Client); err == nil && !exists {
-			return nil, append(diags, outcome.Warnings(noun, m.Name.ValueString(), app.GoneVolumes(retained.On(&reader).GoneVolumes(ctx, previousInstances)))...)
+			gone := retained.On(&reader).GoneVolumes(ctx, previousInstances)
+			return nil, append(diags, outcome.Warnings(noun, m.Name.ValueString(), app.GoneVolumes(gone))...)
 		}
 	}
 

@@ -41,7 +41,8 @@ func Files(f renderer.Floating, process string) []renderer.File {
 	if strings.Contains(f.Address, ":") {
 		family = "    native_ipv6\n"
 	}
-	content := fmt.Sprintf(config, priorityPath, servesPath, penaltyDefinitions, f.Interface, f.Router, family, f.Address, f.Interface, penaltyTracking, notePath)
+	content := fmt.Sprintf(config, priorityPath, servesPath, penaltyDefinitions,
+		f.Interface, f.Router, family, f.Address, f.Interface, penaltyTracking, notePath)
 	return []renderer.File{
 		{Path: configPath, Content: content},
 		{Path: servesPath, Mode: 0o755, Content: fmt.Sprintf(serves, process)},

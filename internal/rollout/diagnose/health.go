@@ -94,7 +94,8 @@ func (d Diagnoser) unhealthyWarnings(ctx context.Context, seen inventory.App) (a
 			continue
 		}
 
-		text := fmt.Sprintf("the health check of %s fails: %s\n\n%s", raw.Name, instance.Excerpt(ctx, raw.Name, found.Output), rollout.LogAdvice(d.engine.Project(), raw.Name))
+		advice := rollout.LogAdvice(d.engine.Project(), raw.Name)
+		text := fmt.Sprintf("the health check of %s fails: %s\n\n%s", raw.Name, instance.Excerpt(ctx, raw.Name, found.Output), advice)
 		all = append(all, app.Warning{Title: notHealthyTitle, Text: text})
 	}
 	return all

@@ -150,7 +150,8 @@ func TestLabClusterVolumeMovesWithItsApp(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("%s\n%s\ndowntime %s, warnings %v", result.Plan.Downtime, strings.Join(result.Plan.Describe(), "\n"), result.Downtime["0"].Round(time.Millisecond), result.Warnings)
+	t.Logf("%s\n%s\ndowntime %s, warnings %v", result.Plan.Downtime, strings.Join(result.Plan.Describe(), "\n"),
+		result.Downtime["0"].Round(time.Millisecond), result.Warnings)
 	if i := result.App.Replicas["0"].Active; i.Node != "m3" || b.rows(t, i.Name) != want {
 		t.Errorf("%s on %s has %q, want %q", i.Name, i.Node, b.rows(t, i.Name), want)
 	}

@@ -42,7 +42,8 @@ func describeKept(t Task) []string {
 		if isCandidateGone := len(t.Discard) == 0; isCandidateGone {
 			newer = "data written since then is lost"
 		}
-		return []string{fmt.Sprintf("restore the volumes of %s to their state before the interrupted update (%s)", t.Current.Name, newer), "start " + t.Instance}
+		restore := fmt.Sprintf("restore the volumes of %s to their state before the interrupted update (%s)", t.Current.Name, newer)
+		return []string{restore, "start " + t.Instance}
 	case t.Action == Start:
 		return []string{"start " + t.Instance}
 	case t.Action == Remove && t.Current != nil:

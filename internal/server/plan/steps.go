@@ -79,7 +79,8 @@ var (
 		},
 		Back: []Step{Demote, HandBack, RouteBack, DrainNew, RemoveMember, HaltNew, RestoreFound, DeleteNew, DeleteVolumes},
 	}
-	// memberExchangeWithLeader is memberExchange for a cluster with a leader. Dependent Apps get the addresses of both instances first, because either can be the leader.
+	// memberExchangeWithLeader is memberExchange for a cluster with a leader. Dependent Apps get the addresses of both instances first,
+	// because either can be the leader.
 	memberExchangeWithLeader = Steps{
 		Forward: memberExchange.Forward.With(Promoting, AnnounceNew, Promote),
 		Back:    slices.Insert(slices.Clone(memberExchange.Back), slices.Index(memberExchange.Back, HandBack), AnnounceOld),

@@ -90,5 +90,6 @@ func (p Plan) upgradeTexts() []string {
 		t.role = "primary"
 		standbys = []string{"create new standbys from the new primary"}
 	}
-	return slices.Concat(p.describeNew(t, t.Steps.Forward.All()), standbys, []string{"delete all old instances, but keep the old data for " + retry.Text(p.policy.KeepOldFor)})
+	end := "delete all old instances, but keep the old data for " + retry.Text(p.policy.KeepOldFor)
+	return slices.Concat(p.describeNew(t, t.Steps.Forward.All()), standbys, []string{end})
 }

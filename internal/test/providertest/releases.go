@@ -181,7 +181,8 @@ func Replay(t *testing.T, file string) (*World, map[string]*TestResource) {
 
 // systemImages has the image of each App type whose recorded instances an upgrade may replace.
 var systemImages = map[string]string{
-	"prometheus": "prometheus/bookworm", "haproxy": "haproxy/bookworm", "nginx": "nginx/bookworm", "static-site": "nginx/bookworm", "alloy": "alloy-standin/1.0.0",
+	"prometheus": "prometheus/bookworm", "haproxy": "haproxy/bookworm", "nginx": "nginx/bookworm", "static-site": "nginx/bookworm",
+	"alloy": "alloy-standin/1.0.0",
 }
 
 // AnswersCurl lets each HTTP check succeed that runs inside an instance.
@@ -228,7 +229,8 @@ func (w *World) reserveFloatingAddress(client *incus.Client, r recording.Stored)
 	for _, i := range r.Instances {
 		if i.Config[app.KeyApp] == "vrrp" {
 			subnet := i.Address[:strings.LastIndex(i.Address, ".")]
-			w.Must(client.PatchNetwork(w.T.Context(), app.NetworkOf(i.Devices["eth0"]), map[string]string{"ipv4.dhcp.ranges": subnet + ".100-" + subnet + ".250"}))
+			ranges := map[string]string{"ipv4.dhcp.ranges": subnet + ".100-" + subnet + ".250"}
+			w.Must(client.PatchNetwork(w.T.Context(), app.NetworkOf(i.Devices["eth0"]), ranges))
 		}
 	}
 }
