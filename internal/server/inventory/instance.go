@@ -79,7 +79,7 @@ type Instance struct {
 	Watched bool
 	// Avoids has the nodes that were drained when the instance was created, and perhaps app.AnyNode.
 	Avoids []string
-	// Crashing reports whether a refresh has found that the instance keeps crashing; see rollout.Engine.MarkUnhealthy.
+	// Crashing reports whether a refresh has found that the instance keeps crashing; see diagnose.Diagnoser.MarkUnhealthy.
 	Crashing bool
 	// Sick reports whether a refresh has found that it is unhealthy.
 	Sick bool
