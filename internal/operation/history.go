@@ -18,7 +18,7 @@ import (
 // This file reads and writes the history of a workload's data: the record of which image builds have run on it. Volumes outlive their instances, so a
 // later creation uses the history to choose a build that can open the data.
 
-// mayOmitServices is a value for the argument `complete` of Engine.RecordBuilds. It says that the workload may have services that don't run now, so that
+// mayOmitServices is a value for the argument `complete` of RecordBuilds. It says that the workload may have services that don't run now, so that
 // RecordBuilds doesn't mark those as removed.
 const mayOmitServices = false
 

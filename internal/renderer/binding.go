@@ -52,6 +52,9 @@ func ParseBinding(t Type, text string) (App, error) {
 	for name, v := range b.Params {
 		given[name] = withoutNumbers(v)
 	}
+	if given["config_path"] == "/etc/haproxy/haproxy.cfg" { // format 0 stored the default of this former parameter
+		delete(given, "config_path")
+	}
 	var problems []Problem
 	a.Params, problems = CheckParams(t.Params, given)
 	for name, other := range b.Upstreams {

@@ -208,3 +208,8 @@ func checkProfiles(profiles []string) []Problem {
 	}
 	return problems
 }
+
+// IsReservedVariable reports whether a configuration key sets an environment variable whose name is reserved for the provider.
+func IsReservedVariable(key string) bool {
+	return strings.HasPrefix(key, "environment."+identityPrefix)
+}

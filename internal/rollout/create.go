@@ -44,7 +44,7 @@ func (c *creation) prepareMove(ctx context.Context) error {
 	if !rep.volumes.Moves() {
 		return nil
 	}
-	rep.stage = attempted
+	rep.reached = attempted
 	staying := rep.Task
 	staying.Action = plan.Leave
 	volumes := c.volumes.OfTask(c.seen, staying, rep.Current.Node)
@@ -62,7 +62,7 @@ func (c *creation) prepareMove(ctx context.Context) error {
 // prepareVolumes creates the volumes that the new instance needs.
 func (c *creation) prepareVolumes(ctx context.Context) error {
 	rep := c.rep
-	rep.stage = attempted
+	rep.reached = attempted
 	if c.image.IsOCI {
 		rep.volumes.Owner, rep.volumes.Open = c.containers.ConfiguredUser(rep.want.Spec), true
 		rep.volumes.UID, rep.volumes.GID = c.containers.User(rep.want.Spec)
@@ -139,10 +139,10 @@ func (c *creation) create(ctx context.Context) error {
 		return err
 	}
 
-	rep.stage = created
+	rep.reached = created
 	rep.deadline = c.Clock.Now().Add(c.want.Rollout.HealthyDeadline) // a slow server takes minutes to unpack an image
 	if rep.requested.creation.Started {
-		rep.stage, rep.next.Started = started, true
+		rep.reached, rep.next.Started = started, true
 		return nil
 	}
 	return c.populate(ctx, files, fills)
@@ -154,7 +154,7 @@ func (c *creation) reuse(ctx context.Context, left *inventory.Instance) error {
 	rep.next.Seen = left
 	rep.node = left.Node
 	rep.found.Name = left.Config[app.KeyFound]
-	rep.stage, rep.next.Started = started, true
+	rep.reached, rep.next.Started = started, true
 	// Adopt the candidate by tagging it with our run ID. If the run that created it is still active, it sees the new ID and stops.
 	tags := map[string]string{app.KeyRun: c.id, app.KeyFirstRun: left.FirstRun(), app.KeyPending: c.group.rolloutID}
 	tags[launcher.HoldKey] = holderOf(c.run).holdTag(rep)
@@ -272,7 +272,7 @@ func (c *creation) post() incus.InstancesPost {
 
 func (c *creation) start(ctx context.Context) error {
 	rep := c.rep
-	if rep.stage >= started {
+	if rep.reached >= started {
 		return nil
 	}
 	if err := rep.volumes.WriteFiles(ctx, rep.want.Spec.AllFiles()); err != nil {
@@ -292,7 +292,7 @@ func (c *creation) start(ctx context.Context) error {
 	c.noteHandover(rep, rep.stopped)
 	err := retry.WhileBusy(ctx, c.Clock, rep.deadline, func() error { return c.instances.Start(ctx, rep.next.Name) })
 	if err == nil {
-		rep.stage, rep.next.Started = started, true
+		rep.reached, rep.next.Started = started, true
 	}
 	rep.requested.start = ctx.Err() != nil || retry.Temporary(err)
 	return err

@@ -38,7 +38,7 @@ func (c *creation) renameNew(ctx context.Context) error {
 	if rep.next.Name == rep.Instance {
 		return nil
 	}
-	if rep.stage == started { // an earlier apply started it
+	if rep.reached == started { // an earlier apply started it
 		if err := c.instances.Stop(ctx, rep.next.Name, c.want.App.VM); err != nil {
 			return err
 		}
@@ -48,7 +48,7 @@ func (c *creation) renameNew(ctx context.Context) error {
 		return err
 	}
 	rep.next.Reset()
-	rep.stage = created
+	rep.reached = created
 	if rep.inheritsAddress() {
 		if err := c.instances.SetAddress(ctx, rep.next.Name, rep.spot.Address, c.containers.StaticGateway()); err != nil {
 			return err

@@ -24,7 +24,7 @@ func makeFinal(r *run, _ context.Context) error {
 
 // hasFinalReplica reports whether a replica of the App must be committed despite a failure.
 func (r *run) hasFinalReplica() bool {
-	return slices.ContainsFunc(r.replicas, func(rep *replica) bool { return rep.isFinal && rep.stage < committed })
+	return slices.ContainsFunc(r.replicas, func(rep *replica) bool { return rep.isFinal && rep.reached < committed })
 }
 
 // keepFinal drops the remaining checks of the final replicas after cause, an error of the App failed, and returns the Failure to report.
@@ -36,7 +36,7 @@ func (g *group) keepFinal(ctx context.Context, failed *run, cause error) *Failur
 	var point restore.Point
 	for _, r := range g.runs {
 		for _, rep := range r.replicas {
-			if rep.isFinal && rep.stage < committed {
+			if rep.isFinal && rep.reached < committed {
 				rep.todo = rep.todo.Without(plan.SwitchTraffic, plan.Settle)
 				point = rep.point
 				rep.promotion.startIfExited(ctx)
@@ -75,7 +75,7 @@ func (d *driver) completeFinal(ctx context.Context, failed *run, cause error) er
 		if !hasOldReplicas {
 			return d.commit(ctx)
 		}
-		at := slices.IndexFunc(failed.replicas, func(rep *replica) bool { return rep.isFinal && rep.stage < committed })
+		at := slices.IndexFunc(failed.replicas, func(rep *replica) bool { return rep.isFinal && rep.reached < committed })
 		return failed.takeCommit(ctx, failed.replicas[at])
 	})
 

@@ -11,8 +11,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// This file updates the replicas of one App in the procedure byReplica. It decides in which order, and how many at a time, the replicas run their
-// Forward steps: the steps up to the commit, which a rollback can still undo.
+// This file updates the replicas of one App in the procedure byReplica. It decides in which order, and how many at a time, the replicas take their
+// steps. Unless old and new instances can run side by side (plan.Together), each replica also commits here, before the next one begins.
 //
 // "Forward" is the opposite of a rollback here, and has nothing to do with network forwards. To "take" steps means to run them: takeForward runs a
 // replica's remaining Forward steps, takeThrough stops after a given part, and takeAll also commits the replica.
@@ -38,7 +38,7 @@ func resizeAll(r *run, ctx context.Context) error {
 	return nil
 }
 
-// forward runs the Forward steps of all replicas of the App: first the updates in place, then the additions and replacements. Afterwards it opens
+// forward takes the replicas of the App through their steps: first the updates in place, then the additions and replacements. Afterwards it opens
 // the published ports and points the endpoint, the App's stable address, at a running instance.
 func (r *run) forward(ctx context.Context) error {
 	if err := clusterOf(r).readyCluster(ctx); err != nil {
@@ -155,7 +155,7 @@ func (r *run) continuePromoted() {
 			rep.next.Started = true
 			rep.Current = old
 			rep.planned.Current = old
-			rep.stage = promoted
+			rep.reached = promoted
 			rep.Steps.Back = r.plan.UndoSteps(old, plan.Serves) // the steps that return old to service
 		}
 	}

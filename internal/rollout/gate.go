@@ -36,7 +36,7 @@ func (r *run) healthGate() gate.Gate {
 // awaitHealthy waits until the new instance has passed its health gate.
 func (g *gating) awaitHealthy(ctx context.Context) error {
 	rep := g.rep
-	if rep.stage >= healthy {
+	if rep.reached >= healthy {
 		return nil
 	}
 	if err := admissionOf(g.run).admitNew(ctx, rep); err != nil {
@@ -78,7 +78,7 @@ func (g *gating) awaitHealthy(ctx context.Context) error {
 			"A version that runs but doesn't work is not rolled back. Give it a health check.", rep.Instance, guessedPort)
 	}
 
-	rep.stage = healthy
+	rep.reached = healthy
 	g.healthySince = passed.Since
 	g.retried = passed.Exits > 0
 	return nil

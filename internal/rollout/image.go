@@ -78,7 +78,7 @@ func (r *run) needsImage() bool {
 	return r.want.App.Image != plan.NoImage && (r.plan.Has(plan.Create, plan.Replace) || unknown)
 }
 
-// useImage ends the preparation of an App.
+// useImage checks the image of an App, and prepares its containers and its health gate for it.
 func useImage(r *run, ctx context.Context) error {
 	if r.needsImage() {
 		if err := checkImage(ctx, r); err != nil {
@@ -86,10 +86,6 @@ func useImage(r *run, ctx context.Context) error {
 		}
 	}
 	r.guessFor = r.healthGate().TimeForGuess(ctx, r.want, r.seen)
-	r.begun = true
-	if r.members != nil {
-		r.members.Recover(ctx)
-	}
 	return nil
 }
 

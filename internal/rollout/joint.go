@@ -258,8 +258,8 @@ func (r *run) restartKept(ctx context.Context, rep *replica) error {
 	return err
 }
 
-// stopUnlessKept is stopAll for an update that can't touch data, in which the Apps that keep running need not hold back their clients.
-func stopUnlessKept(r *run, ctx context.Context) error {
+// stopUnlessRunningOn is stopAll for an update that can't touch data, in which the Apps that keep running need not hold back their clients.
+func stopUnlessRunningOn(r *run, ctx context.Context) error {
 	if r.keepsRunning {
 		return nil
 	}

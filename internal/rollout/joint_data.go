@@ -64,7 +64,7 @@ func adoptFiles(r *run, ctx context.Context) error {
 	})
 }
 
-// takeRestorePoint stops the Apps in g.Upstreams, takes the restore point and writes the journal. If the request names an earlier restore point, it then
+// takeRestorePoint stops the Apps in g.joint.Upstreams, takes the restore point and writes the journal. If the request names an earlier restore point, it then
 // restores that data.
 func takeRestorePoint(g *group, ctx context.Context) (err error) {
 	points := g.pointStore()

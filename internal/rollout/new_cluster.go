@@ -46,7 +46,7 @@ func commitNewCluster(r *run, ctx context.Context) error {
 	defer stop()
 
 	for _, rep := range r.replicas {
-		rep.stage = committed
+		rep.reached = committed
 	}
 	err := retry.WhileTemporary(ctx, r.Clock, func() error {
 		now, err := r.reader().Read(ctx, r.appName, r.seen)

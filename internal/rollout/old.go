@@ -47,7 +47,7 @@ func (o *predecessor) withdraw(ctx context.Context) error {
 func (r *run) another(rep *replica) *inventory.Instance {
 	for _, other := range r.replicas {
 		i := other.Current
-		if other.stage >= promoted || other.Action == plan.Start {
+		if other.reached >= promoted || other.Action == plan.Start {
 			i = other.next.Seen
 		}
 		if other != rep && other.Action != plan.Skip && other.Action != plan.Create && i != nil && i.Running() {
@@ -130,7 +130,7 @@ func (o *predecessor) suspendOld(ctx context.Context) error {
 		return err
 	}
 	rep.deadline = o.Clock.Now().Add(o.want.Rollout.HealthyDeadline)
-	if rep.stage < created || rep.point.IsJoint { // the data is not ready yet; promote sets the key
+	if rep.reached < created || rep.point.IsJoint { // the data is not ready yet; promote sets the key
 		return nil
 	}
 	return o.instances.SetBoot(ctx, rep.next.Name, rep.want.Spec.Config[inventory.BootKey])

@@ -124,7 +124,7 @@ func closePortsAgain(b *rollback, ctx context.Context) error {
 	return nil
 }
 
-func closePortsAgainUnlessKept(b *rollback, ctx context.Context) error {
+func closePortsAgainUnlessRunningOn(b *rollback, ctx context.Context) error {
 	if b.keepsRunning {
 		return nil
 	}

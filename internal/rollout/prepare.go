@@ -171,3 +171,12 @@ func (r *run) waitForUpstreams(ctx context.Context) error {
 	}
 	return nil
 }
+
+// beginChanges marks the point from which a failure may have changed instances. The first change is the recovery of a cluster that is down.
+func beginChanges(r *run, ctx context.Context) error {
+	r.begun = true
+	if r.members != nil {
+		r.members.Recover(ctx)
+	}
+	return nil
+}

@@ -12,6 +12,7 @@ var preparation = []stage[*group]{
 	once((*group).tryPortsInToolbox),
 	once(getImages),
 	each(sequential, useImage),
+	each(sequential, beginChanges),
 	each(sequential, resolveUpgrade),
 	once(takeBaselines),
 	once(setUpWorkMeter),
@@ -83,7 +84,7 @@ var jointWithRestorePoint = procedure{
 		each(upstreamsFirst, startAll), // plan.Starting and plan.Checking
 		each(concurrent, promoteAll),   // plan.Promoting
 		once(writeCommitTag),           // from here on, a later apply keeps the new version
-		each(sequential, makeFinal),    // from here on, this apply keeps it too, unless the user has set settle_time
+		each(sequential, makeFinal),    // from here on, this apply keeps it too; see plan.Policy.IsFinalOnceOpen
 		each(concurrent, openPorts),    // plan.Switching
 		each(concurrent, settleAll),    // plan.Settling
 		each(concurrent, checkHeldOut),
@@ -111,7 +112,7 @@ var jointWithoutData = procedure{
 	Prepare: []stage[*group]{once(undoLeftovers)},
 	Stop: []stage[*group]{
 		once(assignRolloutID), each(sequential, createAll), each(sequential, resizeAll), once(admitNewPorts), once(sampleBaselineWork),
-		once(closeRoutes), each(concurrent, closePorts), each(upstreamsLast, stopUnlessKept), each(concurrent, suspendAll),
+		once(closeRoutes), each(concurrent, closePorts), each(upstreamsLast, stopUnlessRunningOn), each(concurrent, suspendAll),
 	},
 	Start: []stage[*group]{
 		each(concurrent, renameAll), each(upstreamsFirst, startAll), each(concurrent, promoteAll), once(writeCommitTag), each(concurrent, openPorts),
@@ -119,7 +120,7 @@ var jointWithoutData = procedure{
 	},
 	Commit: []stage[*group]{once(propagateCommit), each(continueOnError, (*run).commit), once(prune)},
 	Back: []stage[*groupRollback]{
-		once(revokeCommit), eachBack(sequential, closePortsAgainUnlessKept), eachBack(reversed, removeNew), eachBack(concurrent, releaseKept),
+		once(revokeCommit), eachBack(sequential, closePortsAgainUnlessRunningOn), eachBack(reversed, removeNew), eachBack(concurrent, releaseKept),
 		eachBack(upstreamsFirst, resumeOld),
 	},
 }

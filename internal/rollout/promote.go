@@ -80,7 +80,7 @@ func (p *promotion) promote(ctx context.Context) error {
 	if port := rep.next.GivenUpPort; port != 0 {
 		tags[app.KeyUnanswered] = strconv.Itoa(port)
 	}
-	rep.stage = promoted // set first, because Tag can take effect even if it returns an error
+	rep.reached = promoted // set first, because Tag can take effect even if it returns an error
 	if err := p.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, tags); err != nil {
 		return err
 	}

@@ -43,7 +43,7 @@ type replica struct {
 	point      restore.Point // with the data of the old instance
 	found      restore.Point // with the data that a first instance has found; see app.KeyFound
 
-	stage     progress
+	reached   progress
 	todo      plan.Sequence // the remaining steps
 	requested sentRequests
 
@@ -111,16 +111,16 @@ func (rep *replica) inheritsAddress() bool {
 }
 
 // needsRollback reports whether a rollback has to change the replica.
-func (rep *replica) needsRollback() bool { return rep.stage != untouched && rep.stage != committed }
+func (rep *replica) needsRollback() bool { return rep.reached != untouched && rep.reached != committed }
 
 func (rep *replica) staysInPlace() bool { return rep.Action == plan.Update || rep.Action == plan.Start }
 
 // mayHaveRun reports whether the new instance may have been started. From then on, clients may reach it, whatever its health checks say.
-func (rep *replica) mayHaveRun() bool { return rep.stage >= started || rep.requested.start }
+func (rep *replica) mayHaveRun() bool { return rep.reached >= started || rep.requested.start }
 
 // unfinished reports whether the replica doesn't serve its new configuration yet.
 func (rep *replica) unfinished() bool {
-	return (rep.Creates() && rep.stage < promoted) || (rep.staysInPlace() && len(rep.todo.All()) > 0)
+	return (rep.Creates() && rep.reached < promoted) || (rep.staysInPlace() && len(rep.todo.All()) > 0)
 }
 
 // serving returns the instance that runs after the apply; nil if there is none, or if it has not been started yet.
@@ -162,14 +162,14 @@ func (r *run) expectedApp() inventory.App {
 	a := inventory.App{Name: r.want.App.Name, Type: r.want.App.Type, Replicas: map[string]*inventory.Replica{}, Nodes: r.seen.Nodes, Groups: r.seen.Groups, Forwards: r.seen.Forwards}
 	for _, rep := range r.replicas {
 		one := &inventory.Replica{Active: rep.Current, Retired: rep.Discard}
-		if rep.stage >= attempted {
+		if rep.reached >= attempted {
 			made := rep.next.Seen
 			if made == nil {
 				made = &inventory.Instance{Name: rep.next.Name, Node: rep.node, Tags: app.Tags{
 					App: a.Name, Type: a.Type, Replica: rep.Replica.Key, Generation: rep.Generation, Phase: app.Candidate,
 				}}
 			}
-			if rep.stage < promoted {
+			if rep.reached < promoted {
 				one.Candidate = made
 			} else {
 				if rep.Current != nil {
@@ -210,4 +210,4 @@ func (r *run) readBack(ctx context.Context) (inventory.App, error) {
 	}
 }
 
-func (rep *replica) isPromoted() bool { return rep.stage >= promoted }
+func (rep *replica) isPromoted() bool { return rep.reached >= promoted }

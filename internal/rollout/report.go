@@ -49,7 +49,7 @@ func (r *run) explain(ctx context.Context, cause error) *Failure {
 	}
 	if (r.image.IsOCI || isService) && f.Instance != "" {
 		f.Output = r.outputOf(ctx, f.Instance, cause)
-	} else if at >= 0 && r.replicas[at].stage >= started {
+	} else if at >= 0 && r.replicas[at].reached >= started {
 		f.Output = r.instances.LastOutput(ctx, f.Instance, r.replicas[at].next.UsesCloudInit())
 	}
 
@@ -200,12 +200,12 @@ func (b *rollback) incompleteOutcome() outcome {
 // versionTexts returns a sentence for each replica with the version that it runs. It returns nil unless a replica has already committed its update,
 // as the members of a cluster do one by one.
 func (b *rollback) versionTexts() (all []string) {
-	if !slices.ContainsFunc(b.replicas, func(rep *replica) bool { return rep.stage == committed }) {
+	if !slices.ContainsFunc(b.replicas, func(rep *replica) bool { return rep.reached == committed }) {
 		return nil
 	}
 	for _, rep := range b.replicas {
 		switch key := rep.Replica.Key; {
-		case rep.stage == committed:
+		case rep.reached == committed:
 			all = append(all, fmt.Sprintf("Replica %q runs version %s (%s).", key, cmp.Or(b.image.Version, "unknown"), rep.next.Name))
 		case rep.Current != nil && rep.Action != plan.Remove:
 			all = append(all, fmt.Sprintf("Replica %q runs version %s (%s), as before.", key, cmp.Or(rep.Current.Tags.Version, "unknown"), rep.Current.Name))

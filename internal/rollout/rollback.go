@@ -81,7 +81,7 @@ func (r *run) goesBack(ctx context.Context, cause error) (back, inPlace bool) {
 // keepFailed demotes it to a candidate. The run that later deletes the candidate then also restores the data.
 func (r *run) keepFailed(ctx context.Context, failure *Failure) error {
 	for _, rep := range r.replicas {
-		if rep.found.Name == "" || r.router.MayHaveServed(rep.next.Name) || rep.stage < promoted {
+		if rep.found.Name == "" || r.router.MayHaveServed(rep.next.Name) || rep.reached < promoted {
 			continue
 		}
 		if err := r.instances.Demote(ctx, rep.next.Seen, r.site.Boot.CanAutorestart); err != nil {

@@ -79,7 +79,7 @@ func (r *run) takeForward(ctx context.Context, rep *replica) error {
 // takeCommit takes all remaining steps of a replica, even if the apply is cancelled. From now on, the replica is not rolled back.
 func (r *run) takeCommit(ctx context.Context, rep *replica) error {
 	if len(rep.todo.All()) > 0 || rep.Creates() {
-		rep.stage = committed
+		rep.reached = committed
 	}
 	if err := rep.promotion.resumeRestarts(ctx); err != nil {
 		return err
@@ -112,7 +112,7 @@ func (r *run) takeAll(ctx context.Context, rep *replica) error {
 // cancelled context.
 func (r *run) take(ctx context.Context, rep *replica, step plan.Step) error {
 	err := retry.ExplainCancel(context.Cause(ctx))
-	if err == nil || rep.stage >= promoted {
+	if err == nil || rep.reached >= promoted {
 		ctx = r.withReplica(ctx, rep)
 		r.logStep(ctx, rep, step)
 		err = rep.actions[step](ctx)

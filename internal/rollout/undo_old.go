@@ -22,7 +22,7 @@ import (
 // anyway.
 func (u *undo) startOld(ctx context.Context) error {
 	_, err := u.startAndAwaitOld(ctx)
-	aboutToBeReplaced := u.isLeftover && u.rep.Candidate == nil && u.rep.stage == untouched && u.rep.Creates()
+	aboutToBeReplaced := u.isLeftover && u.rep.Candidate == nil && u.rep.reached == untouched && u.rep.Creates()
 	if err != nil && aboutToBeReplaced {
 		u.log(ctx, "the old instance is not healthy; the update continues", map[string]any{"instance": u.old.Name, "error": err.Error()})
 		return nil

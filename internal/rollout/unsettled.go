@@ -29,7 +29,7 @@ func (r *run) checkUnsettled(ctx context.Context) error {
 		// After an interrupted promotion, rep.Current is the promoted instance, and the old one is among the leftovers to delete (rep.Discard).
 		oldIndex := slices.IndexFunc(rep.Discard, func(i *inventory.Instance) bool { return i.Tags.Phase == app.Active })
 		keepsInstance := rep.Action == plan.Leave || rep.staysInPlace()
-		if oldIndex < 0 || rep.Current == nil || rep.stage != untouched || !keepsInstance {
+		if oldIndex < 0 || rep.Current == nil || rep.reached != untouched || !keepsInstance {
 			continue
 		}
 

@@ -85,7 +85,7 @@ func undoUpgrade(b *groupRollback, ctx context.Context) error {
 			return err
 		}
 		rep.requested.creation = nil
-		rep.stage = untouched
+		rep.reached = untouched
 		rep.Current = rep.planned.Current
 		return u.RollBack(ctx)
 	})

@@ -22,7 +22,7 @@ import (
 // and created again. The stack therefore keeps a history of the builds that have run on its data, so that a tag which has moved in the meantime does
 // not start an unsuitable build on that data.
 
-// Workload converts the services to the form in which package rollout identifies a stack.
+// Workload converts the services to the form in which package retained identifies a stack.
 func (all Services) Workload(stack string) retained.Workload {
 	w := retained.Workload{Name: stack, IsStack: true, SharesNetwork: all.Layout().IsShared(stack)}
 	w.ImageOf = func(i *inventory.Instance) string { return cmp.Or(all[i.Tags.App], &Service{}).Image }

@@ -77,7 +77,7 @@ func (f facts) withPendingFiles(v renderer.CommonVolume, appName string, local m
 	for path, digest := range copied {
 		v.Copied[path] = strings.TrimPrefix(digest, gonePrefix)
 	}
-	if !moves {
+	if !moves { // a volume that takes over a file from an instance doesn't have any file yet
 		v.Files = slices.DeleteFunc(slices.Clone(v.Files), func(file renderer.File) bool { return v.Copied[file.Path] == file.Digest() })
 	}
 	return v, copied, warnings

@@ -85,7 +85,7 @@ type Settings struct {
 	HasWatcher bool `json:"watched,omitempty"`
 	// Healthcheck is the watcher's command from the Compose file. It may contain a secret, so it is stored here and not in a tag.
 	Healthcheck []string `json:"healthcheck,omitempty"`
-	// HaltSignal is the same signal for the watcher, which sends it to restart an unhealthy program.
+	// HaltSignal is the signal with which the watcher stops an unhealthy program.
 	HaltSignal string `json:"halt_signal,omitempty"`
 	// HidesReady keeps the watcher from reporting the instance to Incus as ready. `incus cluster restore` would mistake a ready instance for a
 	// stopped one, and fail to move it back.

@@ -72,5 +72,5 @@ func loadFormat0Takeover(ctx context.Context, from outcome.Private) (Takeover, d
 	return found.Takeover, diags
 }
 
-// format0SecretsPath is where an instance of format 0 has its secrets, which messages must hide like any others.
+// format0SecretsPath is the only place where an instance of format 0 has its secrets, which messages must hide like any others.
 const format0SecretsPath = "/etc/homelabops/secrets/"

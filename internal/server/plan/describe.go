@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Describe describes the plan for the user, with one line of text for each step.
+// Describe describes the plan for the user, with one line for each instance, or for each step if there is downtime.
 func (p Plan) Describe() []string {
 	hasUpgradeAhead := p.Strategy == MajorUpgrade && p.Downtime != "" // once the primary is upgraded, the rest has no downtime
 	switch {

@@ -243,7 +243,10 @@ func added(i *inventory.Instance, want Rendered) []string {
 		if key == launcher.Key || want.Spec.SetsForService(key) || slices.Contains(strings.Fields(i.Config[app.KeyImageVariables]), key) {
 			continue
 		}
-		if _, identity := want.identity[key]; !identity && !slices.Contains([]string{"user", "limits", "volatile", "image", "oci"}, prefix) {
+		if _, identity := want.identity[key]; identity || renderer.IsReservedVariable(key) {
+			continue
+		}
+		if !slices.Contains([]string{"user", "limits", "volatile", "image", "oci"}, prefix) {
 			names = append(names, key)
 		}
 	}

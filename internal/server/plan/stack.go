@@ -13,7 +13,7 @@ const (
 	StackInPlace  StackStrategy = "in-place" // no service gets a new instance
 	StackRolling  StackStrategy = "rolling"  // new instances start beside the old ones, without a restore point
 	StackReplace  StackStrategy = "replace"  // only the replaced services stop, without a restore point
-	StackRecreate StackStrategy = "recreate" // all services stop for one restore point
+	StackRecreate StackStrategy = "recreate" // the services stop or hold back their clients for one restore point
 )
 
 // StartsFirst reports whether the service's new instances start while the old ones still run. In such an update, the requests of the stack's other

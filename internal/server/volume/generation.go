@@ -71,7 +71,7 @@ func (s *Set) checkKeptAnywhere(ctx context.Context, t plan.Task, v Volume) ([]i
 // Promote marks the replica's volumes as holding its live data. In a return, the old cluster has that until the commit; see Store.Activate.
 func (s *Set) Promote(ctx context.Context) error {
 	for _, v := range s.All() {
-		if !s.store.perGeneration(v.Want) || s.store.reforms {
+		if !s.store.perGeneration(v.Want) || s.store.replacesCluster {
 			continue
 		}
 		if err := s.store.setPhase(ctx, s.here(), v.Pool, v.Name, app.Active); err != nil {

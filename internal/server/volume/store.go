@@ -73,9 +73,9 @@ type Store struct {
 	Pools         []fleet.Pool      // all pools of the server
 	KnownPools    []string          // pools to search if the client isn't allowed to list all pools
 
-	forming bool // there is no cluster yet: the new instances form it
-	reforms bool // the new instances form a cluster beside the old one
-	rolls   bool // a new instance joins the cluster of the old one
+	forming         bool // there is no cluster yet: the new instances form it
+	replacesCluster bool // the new instances form a cluster beside the old one
+	rolls           bool // a new instance joins the cluster of the old one
 
 	irreplaceable []renderer.Volume // see plan.DesiredState.IrreplaceableVolumes
 
@@ -94,7 +94,7 @@ func NewStore(env Env, at site.Site, kind renderer.Renderer, want plan.Request, 
 		Env: env, App: want.App.Name, Project: at.Project, Cluster: at.Mode == fleet.Cluster,
 		Volumes: want.App.Volumes, FixedName: want.FixedName, PerGeneration: clustered,
 		DefaultPool: at.DefaultPool, Pools: at.Pools, KnownPools: at.KnownPools, CanCopyAhead: at.Server.HasExtension("custom_volume_sftp"),
-		forming: p.Forming && !p.ReplacesCluster(), reforms: p.ReplacesCluster(), rolls: p.Order == plan.Members, ofStack: want.App.IsService(),
+		forming: p.Forming && !p.ReplacesCluster(), replacesCluster: p.ReplacesCluster(), rolls: p.Order == plan.Members, ofStack: want.App.IsService(),
 		irreplaceable: want.IrreplaceableVolumes(kind),
 	}
 }

@@ -69,15 +69,3 @@ func (c *converter) addMountedFile(m mount, name, local string, mode renderer.Mo
 func relativeName(prefix, name string) string {
 	return prefix + strings.NewReplacer("..", "up", "~", "home").Replace(name)
 }
-
-// FileVolumes returns the names of the Incus volumes that hold a single writable file.
-func (p *Project) FileVolumes() (names []string) {
-	for _, s := range p.Services {
-		for _, v := range s.App.Volumes {
-			if v.IsFile() {
-				names = append(names, v.Common.Name())
-			}
-		}
-	}
-	return names
-}

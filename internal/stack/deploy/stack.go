@@ -60,9 +60,9 @@ func (s Stack) AfterMove(strategy plan.StackStrategy) Stack {
 	return s
 }
 
-// Finish cleans up after a rollout, even if ctx is cancelled. It adjusts the network to the remaining instances. It then tags the volumes if the rollout
-// succeeded, and deletes the unused ones if it failed. applyErr is the error of the apply. results has one element per service, or is empty if the rollout
-// has not begun.
+// Finish cleans up after a rollout, even if ctx is cancelled. It destroys the removed services, and adjusts the network to the remaining instances.
+// It then tags the volumes if the rollout succeeded, and deletes the unused ones if it failed. applyErr is the error of the apply.
+// results has one element per service, or is empty if the rollout has not begun.
 func (s Stack) Finish(ctx context.Context, e *rollout.Engine, results []rollout.Result, applyErr error) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()

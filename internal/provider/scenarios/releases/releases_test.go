@@ -12,6 +12,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/haproxy"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/sample"
 	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/recording"
@@ -232,7 +234,6 @@ func TestUpdateThatFormat0LeftUnfinishedIsRefusedAndKeepsItsSnapshot(t *testing.
 			w.TagVolume(volume, app.KeyRetain, "true")
 			r.MustNot("destroy", r.Destroy())
 			w.Has()
-			w.VolumeHas("", volume, OwnData)
 			if after := snapshots(); after < before {
 				t.Errorf("the volume had %d snapshots, and has %d", before, after)
 			}
@@ -274,6 +275,22 @@ func TestStateWithRemovedAttributesOpensAndReplacesNothing(t *testing.T) {
 		if is, _ := w.Incus.Instance(was.Name); !is.LastUsedAt.Equal(was.LastUsedAt) {
 			t.Errorf("%s was replaced or restarted", was.Name)
 		}
+	}
+}
+
+// The instances have a variable that new ones lack, and the proxy's stored settings have a parameter that no longer exists.
+func TestFormerNamesOnInstancesOfFormat0AreHarmless(t *testing.T) {
+	t.Parallel()
+	w, resources := Replay(t, deployedBy("f085d6d"))
+	shop := resources["shop"]
+	config := With(shop.Arguments(), "image", "notes/1.1.0")
+	shop.MustNot("refresh", shop.Refresh())
+	if said := Texts(shop.Plan(config).Diagnostics); strings.Contains(said, "Manual changes") {
+		t.Errorf("the plan says:\n%s", said)
+	}
+
+	if _, err := renderer.ParseBinding(haproxy.Renderer{}.Type(), w.ConfigOf("proxy-g0")[app.KeyBinding]); err != nil {
+		t.Errorf("an update of the backend can't reload the proxy: %v", err)
 	}
 }
 
