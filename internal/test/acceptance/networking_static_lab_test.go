@@ -88,6 +88,8 @@ func TestOfficialStackLeavesDHCP(t *testing.T) {
 	}
 	resolvConf := u.inside("shop-db", "cat /etc/resolv.conf")
 	u.now.write(config(1))
+	u.plans()
+	u.now.apply("") // stores the private state without the fields that only the earlier release has
 	u.now.settled()
 
 	says(t, u.now.rollsBack(config(3), failedMigration), "DHCP to a static address")
