@@ -44,7 +44,8 @@ func (c *creation) renameNew(ctx context.Context) error {
 		}
 	}
 	var err error
-	if rep.next.Name, err = c.instances.Rename(ctx, rep.next.Name, rep.Instance, addresses); err != nil {
+	rep.next.Name, err = c.instances.Rename(ctx, rep.next.Name, rep.Instance, addresses)
+	if err != nil {
 		return err
 	}
 	rep.next.Reset()

@@ -58,7 +58,8 @@ type run struct {
 
 // newRun reads what a plan needs to know about the server. names may be nil; see Hooks.Names.
 func newRun(ctx context.Context, e *Engine, a Planned, kind renderer.Renderer, names traffic.Names) (*run, error) {
-	want, p, seen := a.Want, a.Plan, a.Seen
+	want, p := a.Want, a.Plan
+	seen := a.Seen
 	at, err := site.Read(ctx, e.Incus, want, p, seen)
 	if err != nil {
 		return nil, err
