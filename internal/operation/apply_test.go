@@ -108,6 +108,9 @@ func TestWhichPlanNamesDataThatNoRollbackRestores(t *testing.T) {
 		{"a return", plan.Plan{Joint: true, RestorePoint: "shop-g0"}, nil, "the restore point lacks folder /srv/data"},
 		{"an update", replaces, nil, ""},
 		{"a return without a folder", plan.Plan{Joint: true, RestorePoint: "shop-g0"}, func(r *plan.Request) { r.App.Devices = nil }, ""},
+		{"a return with other clients", plan.Plan{Joint: true, RestorePoint: "shop-g0"}, func(r *plan.Request) {
+			r.RootDisk, r.Neighbours.Clients = plan.ResetDisk, []string{"blog/web"}
+		}, "these clients have written since the restore point: blog/web"},
 	} {
 		a := rollout.Planned{Plan: c.plan}
 		a.Want.App.Devices = folder

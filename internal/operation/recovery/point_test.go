@@ -71,6 +71,7 @@ func TestWhichVersionCanOpenABackup(t *testing.T) {
 		{"a service", db("15.1"), "shop", ""},
 		{"another type", backup.App{Type: "other", Version: "15.1"}, "", ""},
 		{"an upstream, which still runs that version", upstream, "", ""},
+		{"an upstream without instances", backup.App{Name: "gone", Upstream: "db", Type: "etcd"}, "", ""},
 	} {
 		j := jobFor(renderer.AppSpec{Name: "db", Type: "postgres", Version: "17.1", Owner: c.stack}, 1)
 		j.Engine = &rollout.Engine{Types: types}
