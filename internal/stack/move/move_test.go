@@ -58,6 +58,7 @@ func TestWhichVolumeMayLeaveItsNode(t *testing.T) {
 		{"one of its services", mounting("shop-db", "m1", ofStack("shop")), nil, ""},
 		{"one of its sandbox", mounting(temporary.SandboxName("shop")+"-db", "m1", nil), nil, ""},
 		{"one of an agent", mounting("backup", "m1", map[string]string{app.KeyAgent: "offsite"}), nil, ""},
+		{"one of a one-off command", mounting("run", "m1", map[string]string{app.KeyOneOff: app.OneOff{Stack: "shop"}.Tag()}), nil, ""},
 		{"one whose namesake another stack has", mounting("door-db", "m2", ofStack("door")), nil, ""},
 		{"one that another stack has", mounting("door-db", "m1", ofStack("door")), nil, "also mounted by door-db"},
 		{"one on an offline node", incus.Instance{}, []string{"m1"}, "which is offline"},
