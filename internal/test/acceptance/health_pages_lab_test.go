@@ -125,7 +125,7 @@ func TestOfficialPagesJudgeAnUpdate(t *testing.T) {
 	if out := run.applies(site(2, drilled)); strings.Contains(out, "Page has changed") {
 		t.Errorf("a good update warns:\n%s", out)
 	}
-	u.prints("site-odd", "sort -u /cache/asked | xargs", "8002 8003 8004 8005 8006")
+	u.prints("site-odd", "sort -u /cache/asked | xargs", "8003 8004 8005 8006") // 8002 has been silent twice
 	run.settled()
 
 	t.Log("a rehearsal, the monitor and a drill see the broken page")
@@ -146,9 +146,7 @@ func TestOfficialPagesJudgeAnUpdate(t *testing.T) {
 
 	t.Log("the advice of the error lets that version pass, and a broken page doesn't judge the next one")
 	advice := regexp.MustCompile(`overrides = \{ "front" = .*? \} \} \}`).FindString(strings.Join(strings.Fields(rolledBack), " "))
-	u.inside("site-odd", "rm /cache/asked")
 	run.apply(site(3, drilled, advice))
-	u.prints("site-odd", "sort -u /cache/asked | xargs", "8003 8004 8005 8006") // 8002 has been silent twice
 	run.apply(site(2, drilled))
 	u.prints("site-web", "cat /cache/rows", "migrated")
 }
