@@ -172,9 +172,15 @@ func (r *run) waitForUpstreams(ctx context.Context) error {
 	return nil
 }
 
-// beginChanges marks the point from which a failure may have changed instances. The first change is the recovery of a cluster that is down.
-func beginChanges(r *run, ctx context.Context) error {
+// beginChanges marks the point from which a failure may have changed instances.
+func beginChanges(r *run, _ context.Context) error {
 	r.begun = true
+	return nil
+}
+
+// recoverCluster starts the stopped members of a cluster. An unfinished major upgrade has to be resolved first: its old members are stopped on purpose,
+// and would elect a second primary.
+func recoverCluster(r *run, ctx context.Context) error {
 	if r.members != nil {
 		r.members.Recover(ctx)
 	}

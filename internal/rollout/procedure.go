@@ -14,6 +14,7 @@ var preparation = []stage[*group]{
 	each(sequential, useImage),
 	each(sequential, beginChanges),
 	each(sequential, resolveUpgrade),
+	each(sequential, recoverCluster),
 	once(takeBaselines),
 	once(setUpWorkMeter),
 }

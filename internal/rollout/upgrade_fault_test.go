@@ -2,6 +2,7 @@ package rollout_test
 
 import (
 	"errors"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -131,4 +132,21 @@ func TestNewMajorVersionIsRefusedAfterADestroyThatLeftOnlyTheHelper(t *testing.T
 			})
 		})
 	}
+}
+
+func TestOldMembersStayStoppedIfAnUpgradeIsKilledAfterThePromotion(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, s *sim) {
+		s.MustCreateDatabase(3)
+		deletesOldMember := func(r incustest.Request) bool {
+			return r.Method == http.MethodDelete && strings.HasSuffix(r.Path, "/instances/web-1-g0")
+		}
+		s.Server.Kill(1, deletesOldMember, false)
+		if _, err := s.Upgrade(rollouttest.NewMajor); err == nil {
+			t.Fatal("the upgrade was not killed")
+		}
+		s.Server.Revive()
+
+		s.Must(s.Upgrade(rollouttest.NewMajor))
+		s.CheckDatabase(rollouttest.NewMajor)
+	})
 }
