@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/collation"
@@ -72,6 +73,10 @@ func (x *indexCheck) repairIndexes(ctx context.Context) error {
 		x.log(ctx, fmt.Sprintf("%s has rebuilt %d indexes for the sort order of its image", name, count), app.StepLogFields())
 	case err == nil, ctx.Err() != nil:
 		return retry.ExplainCancel(context.Cause(ctx))
+	case hasMisplacedRows(err) && isRescue:
+		x.warn("Rows may be missed", "%s runs, but its queries may miss rows: %s.", name, err)
+	case hasMisplacedRows(err):
+		return refusedError{err}
 	case count == 0 && !changesDistribution: // as with a login that may not read a database
 		x.log(ctx, "could not check the indexes of "+name, map[string]any{"error": err.Error()})
 	case isRescue: // the user needs the data back, even if it has duplicates
@@ -83,15 +88,24 @@ func (x *indexCheck) repairIndexes(ctx context.Context) error {
 	return nil
 }
 
+func hasMisplacedRows(err error) bool {
+	return err != nil && strings.Contains(err.Error(), collation.MisplacedRows)
+}
+
 // checkStandbyIndexes returns an error if a standby that replaces a member of a cluster would have wrong indexes.
 func (x *indexCheck) checkStandbyIndexes(ctx context.Context, server *database.PostgreSQL, changesDistribution bool) error {
 	replacesMember := x.members != nil && x.rep.Action == plan.Replace && !x.plan.ReplacesCluster()
-	if !replacesMember || x.want.Rollout.Accepted.Reindex {
+	if !replacesMember {
 		return nil
 	}
 
 	count, err := server.CountWrongIndexes(ctx, changesDistribution)
-	if err != nil || count == 0 {
+	switch {
+	case hasMisplacedRows(err): // no rebuild repairs that, so the user's consent doesn't help
+		return refusedError{err}
+	case x.want.Rollout.Accepted.Reindex:
+		return nil
+	case err != nil, count == 0:
 		return err
 	}
 	return refusedError{errors.New("the new image may sort text differently, which would make indexes miss rows and admit duplicates. " +

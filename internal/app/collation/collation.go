@@ -12,6 +12,9 @@ import (
 //go:embed rebuild.sql
 var Statements string
 
+// MisplacedRows is part of the error with which Statements fail if a partition has rows that queries would no longer find.
+const MisplacedRows = "outside the bounds of their partition"
+
 // debianRelease matches the Debian release in PG_VERSION. The packages for Debian 12 have ended in "pgdg120+1" and, since 2025, in "pgdg12+1".
 var debianRelease = regexp.MustCompile(`pgdg(\d\d)`)
 

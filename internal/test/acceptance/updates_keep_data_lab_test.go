@@ -16,10 +16,11 @@ const wordsTable = "create extension amcheck; create table words (word text prim
 func TestOfficialIndexesFollowTheSortOrder(t *testing.T) {
 	s := newStage(t)
 	run := s.cli()
-	run.file("words/compose.yaml", `services:
+	const compose = `services:
   db: {image: "postgres:15.14-${ON}", environment: {POSTGRES_PASSWORD: secret}, volumes: [data:/var/lib/postgresql/data]}
 volumes: {data: }
-`)
+`
+	run.file("words/compose.yaml", compose)
 	on := func(release string) string {
 		return s.provider() + stack("words", fmt.Sprintf("variables = { ON = %q }", release))
 	}
@@ -51,6 +52,17 @@ volumes: {data: }
 	if sql(index) != before {
 		t.Error("the index was rebuilt")
 	}
+
+	t.Log("a row that another order would put outside its partition stops the update")
+	sql("create table parts (word text) partition by range (word); create table low partition of parts for values from (minvalue) to ('a'); " +
+		"create table high partition of parts default; insert into parts values ('_b'), ('z')")
+	run.file("words/compose.yaml", compose)
+	says(t, run.fails(on("trixie")), "Rolled back", "outside the bounds of their partition")
+	if got := sql("select word from parts where word = '_b'"); got != "_b" {
+		t.Errorf("after the rollback, the query finds %q", got)
+	}
+	sql("delete from parts where word = '_b'")
+	run.apply(on("trixie"))
 	run.destroy()
 }
 
