@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -55,34 +54,8 @@ func (r *Resource) hideSecrets(ctx context.Context, before, current *Draft) {
 			return true // the instance was deployed without secrets
 		}
 		isInStack := raw.Config[app.KeyStack] != "" // only package stack can read a service's secrets, so its output is withheld here
-		return !isInStack && r.learnFromInstance(ctx, raw) && r.knowsTypeSecrets(ctx, raw, current)
+		return !isInStack && r.Connection.Engine.Instances().LearnAppSecrets(ctx, raw) && r.knowsTypeSecrets(ctx, raw, current)
 	})
-}
-
-// learnFromInstance registers the environment variables and the user-defined secrets of an instance with the Mask, and reports whether it could read them
-// all. The instance may belong to an upstream App.
-func (r *Resource) learnFromInstance(ctx context.Context, raw *incus.Instance) bool {
-	m, instances := mask.Of(ctx), r.Connection.Engine.Instances()
-	for _, key := range slices.Sorted(maps.Keys(raw.Config)) {
-		if name, is := strings.CutPrefix(key, "environment."); is {
-			m.Variable(name, raw.Config[key], false) // false: hide the value only if the variable looks like a secret
-		}
-	}
-
-	for _, folder := range []string{renderer.SecretsPath, format0SecretsPath} {
-		_, names, err := instances.ReadFile(ctx, raw.Name, strings.TrimSuffix(folder, "/"))
-		if err != nil {
-			return false
-		}
-		for _, name := range names {
-			value, _, err := instances.ReadFile(ctx, raw.Name, folder+name)
-			if err != nil {
-				return false
-			}
-			m.Secret(name, value)
-		}
-	}
-	return true
 }
 
 // knowsTypeSecrets reports whether the Mask knows the secrets that the instance's App type writes into its own files. That is the case if the type has no
@@ -103,7 +76,7 @@ func (r *Resource) knowsTypeSecrets(ctx context.Context, raw *incus.Instance, cu
 	// spec.InPlace.Files are the files that can change without replacing the instance.
 	spec := current.Render()[raw.Config[app.KeyReplica]].Spec
 	for _, f := range slices.Concat(spec.Files, spec.InPlace.Files) {
-		if !f.Secret || renderer.IsUserSecret(f) { // learnFromInstance has already read the user-defined secrets
+		if !f.Secret || renderer.IsUserSecret(f) { // LearnAppSecrets has already read the user-defined secrets
 			continue
 		}
 		content, _, err := r.Connection.Engine.Instances().ReadFile(ctx, raw.Name, f.Path)

@@ -71,6 +71,3 @@ func loadFormat0Takeover(ctx context.Context, from outcome.Private) (Takeover, d
 	found.Pending = found.Unclaimed // format 0 called this field "unclaimed": the instance doesn't have the provider's tags yet
 	return found.Takeover, diags
 }
-
-// format0SecretsPath is the only place where an instance of format 0 has its secrets, which messages must hide like any others.
-const format0SecretsPath = "/etc/homelabops/secrets/"

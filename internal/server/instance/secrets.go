@@ -3,9 +3,13 @@ package instance
 import (
 	"context"
 	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
@@ -45,6 +49,35 @@ func (c *Client) LearnSecrets(ctx context.Context, name string) bool {
 	}
 	for _, s := range secrets {
 		mask.Of(ctx).Secret(s.Name, s.Value)
+	}
+	return true
+}
+
+// format0SecretsPath is the only place where an instance of format 0 has its secrets, which messages must hide like any others.
+const format0SecretsPath = "/etc/homelabops/secrets/"
+
+// LearnAppSecrets registers the environment variables and the user-defined secrets of an App's instance with the Mask, and reports whether it could
+// read them all.
+func (c *Client) LearnAppSecrets(ctx context.Context, raw *incus.Instance) bool {
+	m := mask.Of(ctx)
+	for _, key := range slices.Sorted(maps.Keys(raw.Config)) {
+		if name, is := strings.CutPrefix(key, "environment."); is {
+			m.Variable(name, raw.Config[key], false) // false: hide the value only if the variable looks like a secret
+		}
+	}
+
+	for _, folder := range []string{renderer.SecretsPath, format0SecretsPath} {
+		_, names, err := c.ReadFile(ctx, raw.Name, strings.TrimSuffix(folder, "/"))
+		if err != nil {
+			return false
+		}
+		for _, name := range names {
+			value, _, err := c.ReadFile(ctx, raw.Name, folder+name)
+			if err != nil {
+				return false
+			}
+			m.Secret(name, value)
+		}
 	}
 	return true
 }

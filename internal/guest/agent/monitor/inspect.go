@@ -145,7 +145,20 @@ func (m *Monitor) checkOutput(ctx context.Context, p project, i *inventory.Insta
 	if needsExternalCheck(i) { // the instance doesn't run its checks itself
 		output = m.Checker.Probe(ctx, i).Output
 	}
-	return mask.Shorten(strings.TrimSpace(mask.Plain(output)), checkOutputLimit)
+	return mask.Shorten(m.quote(ctx, i.Name, output), checkOutputLimit)
+}
+
+// quote hides the secrets of an instance in its output, because the status may end up in the log of a CI job or in a bug report.
+func (m *Monitor) quote(ctx context.Context, instance, output string) string {
+	secrets := &mask.Mask{}
+	secrets.LearnWith(func(ctx context.Context, name string) bool {
+		raw, _, err := m.Incus.GetInstance(ctx, name)
+		if err == nil && raw.Config[app.KeyStack] == "" {
+			return m.instanceClient().LearnAppSecrets(ctx, raw)
+		}
+		return m.instanceClient().LearnSecrets(ctx, name)
+	})
+	return secrets.Message(mask.Quote(secrets.In(ctx), instance, output))
 }
 
 // restrictTo returns the project reduced to the owners of the given Apps. The provider's helper instances and unreachable instances are kept.

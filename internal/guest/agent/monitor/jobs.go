@@ -8,7 +8,6 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
-	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/jobs"
@@ -101,10 +100,7 @@ func (m *Monitor) jobRow(ctx context.Context, i *inventory.Instance) *JobRow {
 	if !state.Last.Ended.IsZero() && !state.Last.IsCutOff {
 		row.LastStatus = &state.Last.Status
 	}
-
-	secrets := &mask.Mask{}
-	secrets.LearnWith(m.instanceClient().LearnSecrets)
-	row.LastOutput = secrets.Message(mask.Quote(secrets.In(ctx), i.Name, state.Last.Output))
+	row.LastOutput = m.quote(ctx, i.Name, state.Last.Output)
 	return row
 }
 
