@@ -73,6 +73,7 @@ func TestTortureKilledRecreateUpdateKeepsItsData(t *testing.T) {
 		p.desired.App.Devices = map[string]map[string]string{
 			"eth0": {"type": "nic", "network": l.Network(), "name": "eth0", "ipv4.address": l.StaticAddress(9).String()},
 		}
+		p.desired.Rollout.Accepted.EarlyClients = true // a system image has no launcher that could hold back the clients of its address
 		p.pools = []string{l.Pool()}
 		p.fill(t)
 		return p

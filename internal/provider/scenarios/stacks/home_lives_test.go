@@ -389,8 +389,8 @@ func (h *memoryHome) leadsTo(w life.Write) bool {
 		return onAnyNode(life.ShopPort, func(instance string) bool { return instance == w.Instance })
 	case life.ByProxy:
 		return onAnyNode(life.ProxyPort, func(proxy string) bool { return proxy != "" && h.admits(proxy, w.Instance) })
-	case life.ByDependent:
-		return h.admits(w.Via, w.Instance)
+	case life.ByDependent: // the client connects to the address of the dependent instance, which may be holding back its own clients
+		return !h.holdOf(w.Via).Blocks && h.admits(w.Via, w.Instance)
 	}
 	return !h.holdOf(w.Instance).Blocks
 }

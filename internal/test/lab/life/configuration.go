@@ -88,9 +88,21 @@ func (l *life) backupArgument(w *workload) arguments {
 	if w.hasMountOf(albumFolder) && !l.hasAdopted(w) {
 		backup["folders"] = []any{l.albumPath()}
 	}
+
+	var excluded []any
 	if w.hasMountOf("cache") && w.hasMountOf("pages") {
-		backup["exclude"] = []any{"cache", "pages/*.tmp"}
+		excluded = append(excluded, "cache", "pages/*.tmp")
 	}
+	if w.hasMountOf(serverFolder) && !ownsLibrary(w.name) {
+		excluded = append(excluded, l.ServerFolder)
+	}
+	if w.hasMountOf(share) {
+		excluded = append(excluded, "//nas/media")
+	}
+	if len(excluded) > 0 {
+		backup["exclude"] = excluded
+	}
+
 	if w.drills {
 		backup["drill_every"] = "2d"
 	}
