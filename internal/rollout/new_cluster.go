@@ -129,7 +129,7 @@ func (s *scope) replaceOldCluster(ctx context.Context, seen inventory.App, switc
 	}
 	if kept != nil {
 		s.warn("Earlier data was kept", "to undo the return, set restore_point = %q. Its volumes stay until you delete them, see %s",
-			point, app.ManualURL+"guides/databases.md#undo-a-return")
+			point, app.ManualURL+"guides/restore.md#return-a-database-cluster")
 	}
 	return nil
 }

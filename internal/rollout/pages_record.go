@@ -87,7 +87,7 @@ func (c pageCheck) warnOfPages(ctx context.Context, rep *replica) {
 	if len(results.Doubts) > 0 { // differences that a working version could also show
 		c.warn(page.ChangedTitle, "%s: %s. Check that the application works and has its data. If not, %s. See %s",
 			rep.next.Name, strings.Join(verdict.Texts(results.Doubts), ", and "), c.undoAdvice(ctx, rep),
-			app.ManualURL+"guides/failed-updates.md#the-update-passed-but-the-application-is-broken")
+			app.ManualURL+"guides/restore.md#return-to-an-earlier-state")
 	}
 }
 

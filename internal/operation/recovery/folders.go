@@ -144,7 +144,7 @@ func (j *Job) checkFolderNotInBackup(opened *openedBackup, source string) error 
 func (j *Job) warnDifferingFiles(source string, gap backup.Gap) {
 	if gap.Differing > 0 {
 		j.warn("Existing files were kept", "%s has other files than the backup at %d of its paths, such as %q. A restore overwrites none. "+
-			"If you need them as they were, see %sguides/backup.md#get-one-file-back", source, gap.Differing, gap.Examples, app.ManualURL)
+			"If you need them as they were, see %sguides/restore.md#get-one-file-back", source, gap.Differing, gap.Examples, app.ManualURL)
 	}
 }
 

@@ -54,7 +54,7 @@ func restorePointsAttribute() schema.Attribute {
 	}
 	return schema.ListNestedAttribute{
 		Computed:            true,
-		MarkdownDescription: "[Restore points](../guides/failed-updates.md#restore-points), newest first.",
+		MarkdownDescription: "[Restore points](../guides/restore.md#restore-points), newest first.",
 		NestedObject: schema.NestedAttributeObject{Attributes: map[string]schema.Attribute{
 			"name":    text("Value for `restore_point`, and name of the snapshots."),
 			"time":    text("Time of the data, in RFC 3339 format."),

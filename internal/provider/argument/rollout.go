@@ -89,7 +89,7 @@ func RolloutAttribute(replicas bool) schema.Attribute {
 		},
 		"keep_snapshots": schema.Int64Attribute{
 			Optional: true, Validators: []validator.Int64{int64validator.AtLeast(0)},
-			MarkdownDescription: "Number of updates to another image whose [restore points](../guides/failed-updates.md#restore-points) are kept, " +
+			MarkdownDescription: "Number of updates to another image whose [restore points](../guides/restore.md#restore-points) are kept, " +
 				"besides the one from before each present image, which stays for a week." + defaults("1"),
 		},
 		"unrestored": schema.ListAttribute{

@@ -133,8 +133,9 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 	rollout.Attributes["drain_timeout"] = argument.DrainTimeoutAttribute()
 
 	resp.Schema = schema.Schema{
-		Version:             app.Format,
-		MarkdownDescription: "Runs a Compose file. If an update fails, all services and their data are rolled back.",
+		Version: app.Format,
+		MarkdownDescription: "Runs a Compose file. If an update fails, the old services return. " +
+			"If they have stopped for the update, their volumes are restored too.",
 		Attributes: map[string]schema.Attribute{
 			"name": schema.StringAttribute{
 				Required: true, PlanModifiers: []planmodifier.String{argument.ReplaceIfKnown("")},
@@ -152,7 +153,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			"env_files": optionalStringList(
 				"Paths of the files that take the place of `.env`, as with `docker compose --env-file`. Later files override earlier ones."),
 			"adopt_folders": optionalStringList("Folders of the server. Each writable mount at or below one " +
-				"[becomes a volume](../guides/move-from-docker.md), which gets a copy of the folder once."),
+				"[becomes a volume](../guides/storage.md#adopt-folders), which gets a copy of the folder once."),
 			"variables": schema.MapAttribute{
 				Optional: true, ElementType: types.StringType,
 				MarkdownDescription: "Values for `${NAME}` in the files. They override `.env`. Errors may show them, even if they are `sensitive`, " +
@@ -189,7 +190,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			"rollout":      rollout,
 			"renamed_from": workload.RenamedFromAttribute(),
 			"restore_point": optionalString("One of `restore_points` to " +
-				"[return to](../guides/failed-updates.md#the-update-passed-but-the-application-is-broken), or `backup.<ID>`. " +
+				"[return to](../guides/restore.md#return-to-an-earlier-state), or `backup.<ID>`. " +
 				"It acts once, when it is set or changed."),
 			"storage_pool": optionalString("Storage pool of root disks and new volumes. Defaults to the profiles' pool."),
 			"profiles": schema.ListAttribute{

@@ -26,6 +26,7 @@ const header = "---\npage_title: \"App types\"\nsubcategory: \"5. Reference\"\nd
 // All returns the page of all App types. root is the directory of the repository.
 func All(types *renderer.Registry, root string) (string, error) {
 	var overview, sections strings.Builder
+	texts := described{}
 	for _, name := range types.Types() {
 		one, err := types.Get(name)
 		if err != nil {
@@ -40,7 +41,7 @@ func All(types *renderer.Registry, root string) (string, error) {
 		}
 		_, reloads := one.(renderer.Reloader)
 		fmt.Fprintf(&overview, "| [`%[1]s`](#%[1]s) | %[2]s | %[3]s |\n", name, strategies[t.Class], yesOrNo[reloads])
-		sections.WriteString(section(t))
+		sections.WriteString(texts.section(t))
 	}
 	return header + overview.String() + sections.String(), nil
 }

@@ -32,8 +32,20 @@ var (
 	yesOrNo     = map[bool]string{true: "yes", false: "no"}
 )
 
+// described maps each text about a parameter to the first App type that has it, so that later types can refer to that type instead of repeating the text.
+type described map[string]string
+
+// reference returns a link to an earlier App type that has the text, or "" if typeName is the first.
+func (d described) reference(typeName, text string) string {
+	d[text] = cmp.Or(d[text], typeName)
+	if d[text] == typeName {
+		return ""
+	}
+	return fmt.Sprintf("[`%[1]s`](#%[1]s)", d[text])
+}
+
 // section renders the part of the page about one App type.
-func section(t renderer.Type) string {
+func (d described) section(t renderer.Type) string {
 	var b strings.Builder
 	sentences := sentenceEnd.Split(t.Description, 2)
 	fmt.Fprintf(&b, "\n## `%s`\n\n%s. See the [example](%s).\n\n", t.Name, strings.TrimSuffix(sentences[0], "."), repository+ExamplePath(t))
@@ -51,8 +63,8 @@ func section(t renderer.Type) string {
 	if len(t.Params) == 0 {
 		b.WriteString("None.\n")
 	} else {
-		writeTable(&b, "params", t.Params)
-		writeFields(&b, "params", t.Params)
+		d.writeTable(&b, t.Name, "params", t.Params)
+		d.writeFields(&b, t.Name, "params", t.Params)
 	}
 	writeUpstreams(&b, t.Upstreams)
 	if len(t.Secrets) > 0 {
@@ -64,23 +76,32 @@ func section(t renderer.Type) string {
 	return b.String()
 }
 
-func writeTable(b *strings.Builder, path string, params []renderer.Param) {
+func (d described) writeTable(b *strings.Builder, typeName, path string, params []renderer.Param) {
 	fmt.Fprintf(b, "| key in `%s` | type | default | description |\n| --- | --- | --- | --- |\n", path)
 	for _, p := range params {
-		fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n", p.Name, kindWord(p), defaultWord(p), strings.ReplaceAll(p.Description, "|", "\\|"))
+		description := strings.ReplaceAll(p.Description, "|", "\\|")
+		if link := d.reference(typeName, description); link != "" {
+			description = "As for " + link + "."
+		}
+		fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n", p.Name, kindWord(p), defaultWord(p), description)
 	}
 }
 
 // writeFields writes a table for each parameter that has nested fields.
-func writeFields(b *strings.Builder, path string, params []renderer.Param) {
+func (d described) writeFields(b *strings.Builder, typeName, path string, params []renderer.Param) {
 	for _, p := range params {
 		if len(p.Fields) == 0 {
 			continue
 		}
 		at := path + "." + p.Name
-		b.WriteString("\n")
-		writeTable(b, at, p.Fields)
-		writeFields(b, at, p.Fields)
+		var table strings.Builder
+		described{}.writeTable(&table, typeName, at, p.Fields)
+		if link := d.reference(typeName, table.String()); link != "" {
+			fmt.Fprintf(b, "\n`%s` has the same keys as for %s.\n", at, link)
+			continue
+		}
+		b.WriteString("\n" + table.String())
+		d.writeFields(b, typeName, at, p.Fields)
 	}
 }
 

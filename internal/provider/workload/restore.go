@@ -13,7 +13,7 @@ import (
 func restorePointAttribute() schema.Attribute {
 	return schema.StringAttribute{
 		Optional: true,
-		MarkdownDescription: "[Restore point](../guides/apps.md#return-to-an-earlier-version) to return to, together with its `image`. " +
+		MarkdownDescription: "[Restore point](../guides/restore.md#return-to-an-earlier-state) to return to, together with its `image`. " +
 			"`backup.<ID>` is a backup, and an App of the type `postgres` also takes a [moment](../guides/point-in-time.md). " +
 			"It acts once, when you set or change it on an existing resource.",
 		Validators: NotEmpty,

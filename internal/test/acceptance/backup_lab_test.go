@@ -125,10 +125,11 @@ func TestOfficialBackupGuide(t *testing.T) {
 	r.whileWritingTo("db", "good update", func() { r.cli.apply(r.with(next)) })
 	r.add("row-2")
 	r.expect("after the update", "2.3.6", "row-1 row-2")
-	r.cli.apply(r.with(next) + r.block("hcl", 0))
+	r.cli.apply(r.with(next) + `data "homelabops_app" "miniflux" { name = homelabops_app.miniflux.name }
+output "restore_points" { value = data.homelabops_app.miniflux.restore_points }`)
 	r.must(`terraform output restore_points | grep '"image" = "miniflux/miniflux:2.3.5"'`)
 
-	r.cli.apply(r.with(r.block("hcl", 1)))
+	r.cli.apply(r.with(r.block("hcl", 0)))
 	r.cli.settled()
 	r.expect("after a return", "2.3.5", "row-1")
 	r.add("row-3")
@@ -154,7 +155,7 @@ func TestOfficialBackupGuide(t *testing.T) {
 	empty := emptyLab(t)
 	for _, tc := range []struct{ name, copies, image, version, rows string }{
 		{"with the old state", "cp -r OLD/backups OLD/terraform.tfstate .", next + `restore_point = "miniflux-g1-2.3.6"`, "2.3.6", "row-1 row-2 row-4"},
-		{"a restore point, without state", "mkdir backups; cp -r OLD/backups/before-update backups/today", r.block("hcl", 1), "2.3.5", "row-1"},
+		{"a restore point, without state", "mkdir backups; cp -r OLD/backups/before-update backups/today", r.block("hcl", 0), "2.3.5", "row-1"},
 	} {
 		fresh := newFollower(&stage{Lab: empty, t: t, project: r.project, listen: empty.ForwardAddress(t)})
 		fresh.cli.write(fresh.with(tc.image))

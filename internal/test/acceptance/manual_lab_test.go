@@ -13,6 +13,7 @@ const (
 	refusedPage  = "templates/guides/compose-keys.md"
 	updatesPage  = "templates/guides/updates.md"
 	backupPage   = "templates/guides/backup.md"
+	restorePage  = "templates/guides/restore.md"
 
 	tfApply    = "terraform apply"
 	brokenPage = "its page / on port 80 answers 500"
@@ -148,7 +149,7 @@ func TestOfficialManualOnBackups(t *testing.T) {
 	r.types(0, "homelabops history dashboard/heimdall:/config")
 	entry := r.finds(`(?m)^backup\.\w+`, r.types(0, "homelabops history dashboard"))
 	inPlace := r.finds("`(restore_point = .*?)`", r.types(0, "homelabops history dashboard "+entry))
-	for line := range strings.Lines(fromPage(t, backupPage, "Get one file back", "shell")) {
+	for line := range strings.Lines(fromPage(t, restorePage, "Get one file back", "shell")) {
 		r.types(0, strings.TrimSpace(line))
 	}
 	outputHas(t, r.read("rows"), "first")

@@ -74,7 +74,11 @@ func essentials(output string) string {
 // follows runs the commands below a heading of the guide for a node, and returns their output. skip is the number of blocks to leave out.
 func (o *operator) follows(heading string, skip int, node string) (output string) {
 	o.t.Helper()
-	guide, err := os.ReadFile("../../../" + siteGuide)
+	page := siteGuide
+	if heading == "Maintain a node" {
+		page = "docs/guides/clusters.md"
+	}
+	guide, err := os.ReadFile("../../../" + page)
 	o.do(err)
 	_, section, _ := strings.Cut(string(guide), "# "+heading+"\n")
 	block := regexp.MustCompile("(?s)```shell\n(.*?)```").FindAllStringSubmatch(section, -1)[skip][1]

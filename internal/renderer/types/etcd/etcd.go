@@ -170,9 +170,8 @@ func milliseconds(v any) error {
 
 func tlsParam() renderer.Param {
 	p := certificate.Param()
-	p.Description = "Enables TLS between the members. They then accept only certificates signed by `ca_certificate`. Each instance gets the files `tls.crt`, `tls.key` (mode 0400) and " +
-		"`ca.crt` in the folder `path`. The certificate is valid for the address and name of the instance, and for the names of the App and the node. " +
-		"`tls.key` never appears in the state, the plan or the Incus configuration. `ca_key` is stored in Terraform's state: protect the state, and use a `sensitive` variable to hide the key in plans. " +
+	p.Description = "Enables TLS between the members. They then accept only certificates signed by `ca_certificate`. " +
+		"The files are those of an [`agent`](#agent), and `ca_key` is stored in Terraform's state too. " +
 		"TLS can't be enabled or disabled for an existing cluster: create a new App instead. To change the CA, apply twice: first add the new certificate at the end of `ca_certificate`, then move it to the beginning and set the new `ca_key`."
 	return p
 }

@@ -48,7 +48,7 @@ func (ControlPlane) Type() renderer.Type {
 		Image: "Each instance must wait until the file `" + joinPath + "` has content, and then start Kubernetes. " +
 			"If the file contains `init`, the instance must create the cluster. Otherwise it contains the IP address of the instance to join, without a port. " +
 			"The provider reads the credentials for the API server (port 6443) and etcd (port 2379) from the files that k3s, RKE2 or kubeadm write.\n\n" +
-			"kubeadm needs three more things, which [its example](kubernetes.md) does. " +
+			"kubeadm needs three more things, which [its example](" + kubeadmExample + ") does. " +
 			"Its `controlPlaneEndpoint` must work before the App's `endpoint` does, which is only after all instances have joined. " +
 			"The cluster's keys must still be there for an update, but kubeadm deletes its upload after two hours. " +
 			"An upgrade must set `kubernetesVersion` in the ConfigMap `kubeadm-config`, from which `kubeadm join` takes its version.\n\n" + testedWith,

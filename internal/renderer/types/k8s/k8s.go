@@ -31,8 +31,10 @@ const (
 const (
 	localData = "~> An update deletes the data that pods store on an instance or on its `volumes`. " +
 		"This includes `emptyDir`, `hostPath` and the `local-path` storage class of k3s. Use network storage for persistent volumes."
+	kubeadmExample = "https://github.com/homelabops/terraform-provider-homelabops/tree/main/examples/kubernetes"
+
 	testedWith = "~> This type's example is not tested, and neither are k3s and RKE2. Its privileges let root in a node become root on the server, " +
-		"and let Kubernetes change the server's kernel settings. [Kubernetes with kubeadm](kubernetes.md) is tested, and needs no privileges."
+		"and let Kubernetes change the server's kernel settings. [Kubernetes with kubeadm](" + kubeadmExample + ") is tested, and needs no privileges."
 )
 
 // desired returns a spec with one file per upstream. Each file lists the addresses of the upstream's replicas.

@@ -32,25 +32,13 @@ func (Worker) Type() renderer.Type {
 		Description: "Worker nodes of a Kubernetes cluster. The provider needs access to the cluster's API to check and drain Nodes: set `upstreams.control_plane` or `secrets_wo.kubeconfig`.\n\n" +
 			"An instance is healthy when its Node is Ready and reports the configured `version`. " +
 			"The plan refuses workers that would be newer than the control plane, or more than three minor releases older.\n\n" +
-			"A Node can be Ready although it can't run pods. " +
-			"So a new instance must also pass two checks within `rollout.healthy_deadline`, before any pod is evicted:\n\n" +
-			"- It must start the sandbox and the network of the pod `kube-system/" + testPodPrefix + "INSTANCE`, which the provider creates and deletes. " +
-			"This pod pulls no image of its own, so it shows `ErrImageNeverPull`.\n" +
-			"- Each DaemonSet that is ready on the old Node, such as kube-proxy, must be ready on the new Node if it has a pod there. " +
-			"Setting `health` turns this check off.\n\n" +
-			"If a permission or an admission policy forbids the pod, the provider leaves out both checks.\n\n" +
-			"Before the provider deletes an instance, it cordons the Node, evicts the pods within their disruption budgets, waits up to a minute until their volumes are detached, and deletes the Node. " +
-			"If pods remain after `drain.timeout`, the provider uncordons the Node, and the error names the pods and budgets. " +
-			"The old and the new instance keep running, and the next apply drains the old one again. A cancelled apply waits until the current drain ends.\n\n" +
-			"The drain works like `kubectl drain --ignore-daemonsets --delete-emptydir-data`, with these differences:\n\n" +
-			"- A pod without a controller is never evicted, so the drain times out. The other pods are evicted in the meantime.\n" +
-			"- Every failed eviction is retried until the timeout.\n" +
-			"- Finished pods are not evicted. Kubernetes deletes them once the Node is deleted.\n" +
-			"- If the Node is unreachable, its pods can't finish terminating, so the provider does not wait for them.\n" +
-			"- `drain.force` also overrides disruption budgets.\n\n" +
-			"As with `kubectl`, a replacement pod that tolerates the `node.kubernetes.io/unschedulable` taint can land on the same Node. Such a pod is not evicted again. It stops with the instance, even if that violates its disruption budget.\n\n" +
+			"A Node can be Ready although it can't run pods. So before any pod is evicted, a new instance must start a test pod in `kube-system`, " +
+			"which pulls no image and shows `ErrImageNeverPull`. Each DaemonSet that is ready on the old Node must also be ready on the new one.\n\n" +
+			"The provider drains the old Node like `kubectl drain --ignore-daemonsets --delete-emptydir-data`, and then deletes it. " +
+			"A pod without a controller is never evicted. If pods remain after `drain.timeout`, both instances keep running, and the error names the pods. " +
+			"A pod that tolerates the taint `node.kubernetes.io/unschedulable` can land on the old Node again, and then stops with it.\n\n" +
 			"If `endpoint` forwards directly to a `nodePort`, the provider can't see or close its connections. They hang when the old instance is deleted. " +
-			"Put a proxy on each node in between, as [the example with kubeadm](kubernetes.md) does.\n\n" +
+			"Put a proxy on each node in between, as [the example with kubeadm](" + kubeadmExample + ") does.\n\n" +
 			localData + "\n\n" +
 			"Destroying the App neither drains nor deletes its Nodes. If the cluster stays in use, run `kubectl drain` before and `kubectl delete node` afterwards. " +
 			"An old Node stays Ready for about a minute, so a new instance with the same name can pass its health check without having joined. " +
