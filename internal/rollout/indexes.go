@@ -103,9 +103,7 @@ func (x *indexCheck) checkStandbyIndexes(ctx context.Context, server *database.P
 	switch {
 	case hasMisplacedRows(err): // no rebuild repairs that, so the user's consent doesn't help
 		return refusedError{err}
-	case x.want.Rollout.Accepted.Reindex:
-		return nil
-	case err != nil, count == 0:
+	case err != nil, count == 0, x.want.Rollout.Accepted.Reindex:
 		return err
 	}
 	return refusedError{errors.New("the new image may sort text differently, which would make indexes miss rows and admit duplicates. " +

@@ -53,12 +53,13 @@ with recursive partitions as (
 	where partstrat = 'r' and partcollation::oid[] && :'changed'::oid[]
 	union select pg_inherits.inhrelid from pg_inherits join partitions on inhparent = partitions.inhrelid
 )
-select format('do %L', format('begin if not (select bool_and(%s) from only %s) then raise using message = %L; end if; end',
-	pg_get_partition_constraintdef(oid), oid::regclass,
+select format('do %L', format(E'#variable_conflict use_column\nbegin if not (select bool_and(%s) from only %s) then raise using message = %L; end if; end',
+	bounds, inhrelid::regclass,
 	format('the new sort order puts rows of %s outside the bounds of their partition. '
-		'Use an image of the previous distribution, or partition the table with COLLATE "C"', oid::regclass)))
-from partitions join pg_class on oid = inhrelid
-where relkind = 'r' and relpersistence <> 't' and pg_get_partition_constraintdef(oid) is not null \gexec
+		'Use an image of the previous distribution, or partition the table with COLLATE "C"', inhrelid::regclass)))
+from partitions join pg_class on pg_class.oid = inhrelid, pg_get_partition_constraintdef(inhrelid) as bounds
+where relkind = 'r' and bounds is not null
+	and (relpersistence = 'p' or relpersistence = 'u' and not pg_is_in_recovery()) \gexec
 
 \if :rebuild
 -- Record the new versions last, so that an interrupted rebuild is repeated. REFRESH VERSION would refuse a change from or to null.

@@ -35,13 +35,18 @@ export PGOPTIONS='-c client_min_messages=error -c statement_timeout=0 -c lock_ti
 sql() { "$BIN/psql" -XAtqw -v ON_ERROR_STOP=1 "$@"; }
 `
 
-// inEachDatabase passes $1 to psql in all databases, with the further arguments.
+// inEachDatabase passes $1 to psql in all databases, with the further arguments. It goes on after an error, because a restore keeps
+// the data even then, and the other databases need their indexes too.
 const inEachDatabase = `statements=$1
 shift
 names=$(sql -c 'select datname from pg_database where datallowconn and datconnlimit <> -2 order by 1')
-printf '%s\n' "$names" | while IFS= read -r PGDATABASE; do
-	printf '%s\n' "$statements" | sql "$@" || { echo "in database $PGDATABASE" >&2; exit 1; }
-done`
+printf '%s\n' "$names" | {
+	status=0
+	while IFS= read -r PGDATABASE; do
+		printf '%s\n' "$statements" | sql "$@" || { echo "in database $PGDATABASE" >&2; status=1; }
+	done
+	exit $status
+}`
 
 // Executor runs a command in an instance.
 type Executor interface {
