@@ -54,7 +54,7 @@ func callIncus(method, target, body string) (string, error) {
 	case 404:
 		return "", nil
 	default:
-		return "", fmt.Errorf("the answer of Incus has the status %d", status)
+		return "", fmt.Errorf("the answer of Incus has the status %d: %.200s", status, strings.TrimSpace(content))
 	}
 }
 
