@@ -89,7 +89,7 @@ resource "homelabops_app" "web" {
   type      = "generic-stateless"
   image     = "web/%[3]s"
   replicas  = 2
-  upstreams = { db = { app = homelabops_app.db.id } }
+  upstreams = { db = { app = homelabops_app.db.id, restore = false } }
   files     = { "/etc/lab/service" = { mode = "0755", content = %[4]q } }
   health    = { http = { port = 8080 }, %[5]s }
   rollout   = { min_healthy_time = "2s", settle_time = "2s", drain_timeout = "2s" }
