@@ -18,8 +18,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
 )
 
 func main() {
@@ -29,19 +33,9 @@ func main() {
 		log.Fatal(err)
 	}
 
-	var total tally
-	for _, t := range tables {
-		if !pattern.MatchString(t.path) {
-			continue
-		}
-		result, err := t.runMutants(os.Stdout)
-		if err != nil {
-			log.Fatalf("%s: %s", t.path, err)
-		}
-		fmt.Printf("%4d mutants  %s\n", result.mutants, t.path)
-		total.mutants += result.mutants
-		total.excused += result.excused
-		total.problems += result.problems
+	total, err := runTables(pattern)
+	if err != nil {
+		log.Fatal(err)
 	}
 
 	fmt.Printf("\n%d mutants, %d survive with a reason, %d problems\n", total.mutants, total.excused, total.problems)
@@ -51,6 +45,37 @@ func main() {
 	if total.problems > 0 {
 		log.Fatal("Add a row for each survivor, or delete its guard. If no input can tell, give the reason in tools/mutants/tables.go.")
 	}
+}
+
+// runTables runs the tables whose path matches, one on each core, and prints the report of each when it has ended.
+func runTables(pattern *regexp.Regexp) (total tally, err error) {
+	var (
+		running errgroup.Group
+		mu      sync.Mutex // guards total and the output
+	)
+	running.SetLimit(runtime.GOMAXPROCS(0))
+	for _, t := range tables {
+		if !pattern.MatchString(t.path) {
+			continue
+		}
+		running.Go(func() error {
+			var report strings.Builder
+			result, err := t.runMutants(&report)
+			if err != nil {
+				return fmt.Errorf("%s: %w", t.path, err)
+			}
+
+			mu.Lock()
+			defer mu.Unlock()
+			fmt.Printf("%s%4d mutants  %s\n", &report, result.mutants, t.path)
+			total.mutants += result.mutants
+			total.excused += result.excused
+			total.problems += result.problems
+			return nil
+		})
+	}
+	err = running.Wait()
+	return total, err
 }
 
 // A table names a file of fast, table-driven tests and the code whose conditions those tests must cover.
