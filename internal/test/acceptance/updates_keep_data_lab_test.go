@@ -54,15 +54,24 @@ volumes: {data: }
 	}
 
 	t.Log("a row that another order would put outside its partition stops the update")
-	sql("create table parts (word text) partition by range (word); create table low partition of parts for values from (minvalue) to ('a'); " +
-		"create table high partition of parts default; insert into parts values ('_b'), ('z')")
+	const partitioned = "create table parts (word text) partition by range (word %s); " +
+		"create table low partition of parts for values from (minvalue) to ('a'); create table high partition of parts default; " +
+		"insert into parts values ('_b'), ('z')" // only Alpine sorts _b before a
+	const find = "select word from parts where word %s = '_b'"
+	sql(fmt.Sprintf(partitioned, ""))
 	run.file("words/compose.yaml", compose)
-	says(t, run.fails(on("trixie")), "Rolled back", "outside the bounds of their partition")
-	if got := sql("select word from parts where word = '_b'"); got != "_b" {
+	says(t, run.fails(on("alpine")), "Rolled back", "outside the bounds of their partition")
+	if got := sql(fmt.Sprintf(find, "")); got != "_b" {
 		t.Errorf("after the rollback, the query finds %q", got)
 	}
-	sql("delete from parts where word = '_b'")
-	run.apply(on("trixie"))
+
+	t.Log("the update passes with the collation that the error advises")
+	const fixedOrder = `collate \"C\"` // quoted for the shell
+	sql("drop table parts; " + fmt.Sprintf(partitioned, fixedOrder))
+	run.apply(on("alpine"))
+	if got := sql(fmt.Sprintf(find, fixedOrder)); got != "_b" {
+		t.Errorf("after the update, the query finds %q", got)
+	}
 	run.destroy()
 }
 
