@@ -139,7 +139,9 @@ func returnTo(moment string) string { return fmt.Sprintf("restore_point = %q", m
 func TestOfficialPostgreSQLReturnsToAnyMoment(t *testing.T) {
 	s := newStage(t)
 	l := newLedgerServer(s, offsite(serverFolder(t), "keep = { daily = 7 }"))
-	says(t, l.run.runs("homelabops status"), "ledger: the repository has all writes until")
+	await(t, "status says how recent the repository is", func() bool { // the agent records its backup a moment after the repository has it
+		return strings.Contains(l.run.runs("homelabops status"), "ledger: the repository has all writes until")
+	})
 	l.inside("ledger", "mkdir /more/space; chown postgres /more/space")
 	l.sql("create tablespace more location '/more/space'")
 	l.sql("alter table entries set tablespace more")
