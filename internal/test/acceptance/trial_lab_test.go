@@ -28,24 +28,32 @@ type realApplication struct {
 	cause    []string // what the error of the broken update must say
 }
 
-var realApplications = []realApplication{
-	{"wordpress", "6.1", "6.8", wordPressClient, []string{"answers 500", "wp_posts' doesn't exist"}},
-	{"mediawiki", "1.39", "1.43", mediaWikiClient, []string{"answers 500", "DBQueryError"}},
-	{"miniflux", "2.2.6", "forky", minifluxClient, []string{"already exists"}},
-	{"gitea", "1.25.4", "1.25.5", giteaClient, []string{"file is not a database"}},
-	{"node-red", "3.1.15", "4.0.9", nodeREDClient, []string{"Error loading settings file"}},
-	{"radicale", "3.1.8", "3.5.3", radicaleClient, []string{"No module named 'radicale_imap'"}},
-	{"rabbitmq", "3.8.9", "3.10.8", rabbitMQClient, []string{"failed_to_initialize_feature_flags_registry"}},
-	{"mosquitto", "2.0.11", "2.0.21", mosquittoClient, []string{"Unable to restore persistent database"}},
-	{"transmission", "3.00", "4.1", transmissionClient, []string{"listen on port 51413"}},
-	{"dokuwiki", "2022", "2024", dokuWikiClient, []string{"DokuWiki Setup Error"}},
+// TestOfficialRealApplications is the part of the trial that fits into make check: a broken page, a failed migration, and a program without HTTP.
+func TestOfficialRealApplications(t *testing.T) {
+	tryAtOnce(t, []realApplication{
+		{"wordpress", "6.1", "6.8", wordPressClient, []string{"answers 500", "wp_posts' doesn't exist"}},
+		{"miniflux", "2.2.6", "forky", minifluxClient, []string{"already exists"}},
+		{"mosquitto", "2.0.11", "2.0.21", mosquittoClient, []string{"Unable to restore persistent database"}},
+	})
 }
 
-// TestOfficialRealApplications runs all rows at once, whatever -parallel says: some wait for the default healthy_deadline.
-// It is not parallel: its applications use all cores, and port 8080, which TestOfficialReadme publishes too.
-func TestOfficialRealApplications(t *testing.T) {
+func TestOfficialMoreRealApplications(t *testing.T) {
+	tryAtOnce(t, []realApplication{
+		{"mediawiki", "1.39", "1.43", mediaWikiClient, []string{"answers 500", "DBQueryError"}},
+		{"gitea", "1.25.4", "1.25.5", giteaClient, []string{"file is not a database"}},
+		{"node-red", "3.1.15", "4.0.9", nodeREDClient, []string{"Error loading settings file"}},
+		{"radicale", "3.1.8", "3.5.3", radicaleClient, []string{"No module named 'radicale_imap'"}},
+		{"rabbitmq", "3.8.9", "3.10.8", rabbitMQClient, []string{"failed_to_initialize_feature_flags_registry"}},
+		{"transmission", "3.00", "4.1", transmissionClient, []string{"listen on port 51413"}},
+		{"dokuwiki", "2022", "2024", dokuWikiClient, []string{"DokuWiki Setup Error"}},
+	})
+}
+
+// tryAtOnce runs all rows at once, whatever -parallel says: some wait for the default healthy_deadline.
+// Its callers are not parallel: the applications use all cores, and port 8080, which TestOfficialReadme publishes too.
+func tryAtOnce(t *testing.T, applications []realApplication) {
 	var rows sync.WaitGroup
-	for n, application := range realApplications {
+	for n, application := range applications {
 		rows.Go(func() {
 			t.Run(application.name, func(t *testing.T) { application.try(t, fmt.Sprint("127.0.7.", n+1)) })
 		})
