@@ -9,7 +9,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -147,14 +146,9 @@ func (w *window) awaits(text string) {
 	outputHas(w.t, mask.Plain(w.raw()), text)
 }
 
-var runsTerraform = regexp.MustCompile(`apply|nightly|TERRAFORM`)
-
 func (w *window) ends(status int, texts ...string) string {
 	w.t.Helper()
-	limit := 45 * time.Second
-	if runsTerraform.MatchString(w.line) {
-		limit = 4 * time.Minute
-	}
+	const limit = 10 * time.Minute // only against a command that hangs: beside other tests, an apply of three stacks takes three minutes
 	defer time.AfterFunc(limit, func() { _ = syscall.Kill(-w.cmd.Process.Pid, syscall.SIGKILL) }).Stop()
 	err := w.cmd.Wait()
 	<-w.closed

@@ -72,8 +72,10 @@ func (m Member) isolate(ctx context.Context) error {
 		}
 	}
 	// eth1 must have no address, since Incus will add it to a bridge. So IPv6 is disabled there.
+	// Tests publish the reserved ports. An outgoing connection that got one as its own port would block it for a minute.
 	if err := shell(ctx, "nsenter", "--net="+m.networkNamespace(), "sh", "-ec", `
 		echo 1 >/proc/sys/net/ipv6/conf/eth1/disable_ipv6
+		echo 39000-39999 >/proc/sys/net/ipv4/ip_local_reserved_ports
 		for setting in /proc/sys/net/bridge/bridge-nf-call-ip*; do [ ! -e "$setting" ] || echo 0 >"$setting"; done
 		ip link set lo up
 		ip address add "$1" dev eth0
