@@ -59,7 +59,10 @@ func (p Params) Has(name string) bool { return p[name] != nil }
 func (p Params) String(name string) string { return value[string](p, name) }
 
 // Int returns the value of an Int or Port parameter.
-func (p Params) Int(name string) int { return int(value[int64](p, name)) }
+func (p Params) Int(name string) int { return int(p.Int64(name)) }
+
+// Int64 is Int for a parameter that may not fit into 32 bits. The agent also runs on 32-bit servers.
+func (p Params) Int64(name string) int64 { return value[int64](p, name) }
 
 // Bool returns the value of a Bool parameter.
 func (p Params) Bool(name string) bool { return value[bool](p, name) }

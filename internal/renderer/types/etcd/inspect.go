@@ -76,7 +76,7 @@ const defaultQuota = 2 << 30
 // risks returns what endangers the data of a cluster that has a quorum and no alarm.
 func (v view) risks(a renderer.App) map[string]string {
 	risks := map[string]string{}
-	quota := int64(cmp.Or(a.Params.Int("quota_backend_bytes"), defaultQuota))
+	quota := cmp.Or(a.Params.Int64("quota_backend_bytes"), defaultQuota)
 	for _, i := range v.instances {
 		if i.answer != nil && i.answer.dbSize > quota/10*8 {
 			risks["size of "+i.Instance] = fmt.Sprintf("the database of %s has more than 80%% of the size at which etcd refuses writes. "+
