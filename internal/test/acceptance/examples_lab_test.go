@@ -247,6 +247,9 @@ func (c *cli) settled() {
 		out, err = c.w.Plan(c.t.Context(), "-refresh-only")
 		// Terraform 1.11 stores the two sensitive arguments of a monitor in a random order, and exits with 2 for that.
 		if onlyOrder := strings.Contains(out.Text, "homelabops_monitor") && strings.Contains(out.Text, "No changes."); !onlyOrder {
+			if out.Code == 2 {
+				c.logPrivateDrift()
+			}
 			c.expect(0, out, err)
 		}
 	}
