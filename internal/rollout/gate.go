@@ -116,13 +116,14 @@ func (r *run) servesEarly() bool {
 	return touchesNoData && (len(r.want.App.Ports) > 0 || r.want.Endpoint != nil)
 }
 
+// defaultRetries is how often a health gate restarts a program that exits, if that can do no harm.
+const defaultRetries = 2
+
 // startRetries returns how often a new instance is restarted if it exits during its health gate. An instance that starts on existing data gets a
 // single attempt, because a failed migration may look complete at the second start. The exception is an instance whose predecessor also needed a
 // retry.
 func (g *gating) startRetries() int {
 	rep := g.rep
-	const defaultRetries = 2
-
 	old := rep.Current
 	isCluster := g.members != nil
 	// Incus doesn't restart the instance, and the request doesn't ask for another start either.

@@ -251,3 +251,34 @@ func TestAppThatStaysMayCrashOnceDuringAGateButNotAgainAndAgain(t *testing.T) {
 		})
 	}
 }
+
+func TestAppThatStaysAndExitsAtItsStartIsRolledBackBeforeTheDeadline(t *testing.T) {
+	for exits, fails := range map[int]bool{1: false, 2: false, 3: true} {
+		withWiki(t, incustest.DefaultPool, func(t *testing.T, w *wiki) {
+			onStart, healthy, left, willExit := w.Server.OnStart, w.Health, exits, false
+			w.Server.OnStart = func(i incus.Instance) error {
+				if i.Name == "db" {
+					willExit = left > 0
+					left--
+				}
+				return onStart(i)
+			}
+			w.Health = func(instance, version string, age time.Duration) error {
+				if instance == "db" && willExit {
+					w.Server.Crash("db")
+					return errors.New("connection refused")
+				}
+				return healthy(instance, version, age)
+			}
+
+			if fails {
+				w.Fails(w.applyStack(w.asStack("1.1.0", ""))).As(rollout.ErrRolledBack, "the main process of db exited")
+			} else {
+				w.Must(w.applyStack(w.asStack("1.1.0", "")))
+			}
+			if db, _ := w.Server.Instance("db"); !db.Running() || db.Config["boot.autorestart"] != "true" {
+				t.Errorf("after %d exits, db is %s, with boot.autorestart = %q", exits, db.Status, db.Config["boot.autorestart"])
+			}
+		})
+	}
+}

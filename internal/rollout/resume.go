@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,9 +20,14 @@ import (
 
 // starter starts the existing instances of an App, and waits until they are healthy. These are old instances in a rollback
 // (startOldVersion), and instances that an update stops but keeps (startCurrent).
-type starter struct{ *run }
+type starter struct {
+	*run
+	// isOnTrial means that an exit may fail the rollout. As with a new instance, the health gate then restarts the program instead of Incus, whose
+	// restarts would hide the exits until the deadline.
+	isOnTrial bool
+}
 
-func starterOf(r *run) starter { return starter{r} }
+func starterOf(r *run) starter { return starter{run: r} }
 
 // startOldVersion starts an old instance and waits until it is healthy. Every operation that returns an App to an earlier state starts its instances this
 // way. It returns the instance and the time at which it became healthy.
@@ -53,6 +59,7 @@ func (s starter) startCurrent(ctx context.Context, a renderer.App, rep *replica)
 	minHealthy := s.want.Rollout.MinHealthyTime
 	if stoppedByRollout := rep.paused; stoppedByRollout {
 		minHealthy = 0
+		s.isOnTrial = s.members == nil && app.IsTrue(rep.Current.Config[renderer.RestartKey])
 	}
 	rep.restarted = s.newCheckTarget(a, rep.Current)
 	rep.restarted.NeedsAddress = true
@@ -62,7 +69,20 @@ func (s starter) startCurrent(ctx context.Context, a renderer.App, rep *replica)
 		start = s.startExisting
 	}
 	now, _, err := start(ctx, rep.restarted, rep.Current, minHealthy, s.want.Rollout.HealthyDeadline)
+	if s.isOnTrial {
+		err = cmp.Or(err, s.endTrial(ctx, rep.Current.Name))
+	}
 	return now, err
+}
+
+// endTrial lets Incus restart an instance again. That is also needed after a failure, because a rollback may leave the instance running.
+func (s starter) endTrial(ctx context.Context, name string) error {
+	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout)
+	defer stop()
+	if err := retry.WhileTemporary(ctx, s.Clock, func() error { return s.instances.ConfirmStart(ctx, name) }); err != nil {
+		return fmt.Errorf("could not turn on the restarts of %s: %w", name, err)
+	}
+	return nil
 }
 
 // newCheckTarget returns the state with which a health.Checker checks an existing instance. An instance with an outdated configuration may also pass
@@ -153,7 +173,11 @@ func (s starter) startExisting(ctx context.Context, target *health.Monitored, i 
 		}
 	}
 
-	passed, err := s.healthGate().Pass(ctx, target, gate.Limits{MinHealthy: minHealthy, Limit: timeout, Deadline: deadline})
+	limits := gate.Limits{MinHealthy: minHealthy, Limit: timeout, Deadline: deadline}
+	if s.isOnTrial {
+		limits.Retries = defaultRetries // its version is unchanged, so a further start can't hide a failed migration
+	}
+	passed, err := s.healthGate().Pass(ctx, target, limits)
 	if err != nil {
 		return nil, time.Time{}, fmt.Errorf("%s was started again but is not healthy: %w", i.Name, err)
 	}
@@ -175,7 +199,11 @@ func (s starter) startOrUnfreeze(ctx context.Context, i *inventory.Instance) err
 	}
 
 	s.router.TryRefreshUpstreams(ctx, i) // write the current addresses of its upstreams, the Apps that it depends on, to its files
-	if err := s.instances.Start(ctx, i.Name); err != nil {
+	start := s.instances.Start
+	if s.isOnTrial {
+		start = s.instances.StartOnce
+	}
+	if err := start(ctx, i.Name); err != nil {
 		return fmt.Errorf("could not start %s: %w", i.Name, err)
 	}
 	return nil

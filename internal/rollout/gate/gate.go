@@ -68,7 +68,7 @@ func (g Gate) Pass(ctx context.Context, target *health.Monitored, limits Limits)
 		}
 
 		target.Restarted()
-		if err := retry.WhileBusy(ctx, clock, limits.Deadline, func() error { return g.Instances.Start(ctx, target.Name) }); err != nil {
+		if err := retry.WhileBusy(ctx, clock, limits.Deadline, func() error { return g.Instances.StartOnce(ctx, target.Name) }); err != nil {
 			return passage, retry.ExplainCancel(err)
 		}
 	}

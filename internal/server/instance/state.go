@@ -51,7 +51,34 @@ func (c *Client) Start(ctx context.Context, name string) error {
 	if raw.Devices[app.LogDevice] != nil && raw.Config[app.KeyPhase] != string(app.Candidate) {
 		c.noteStart(ctx, name)
 	}
-	err = c.runHooks(ctx, raw, launcher.PostStart)
+	return c.runPostStart(ctx, raw)
+}
+
+// StartOnce is like Start, but writes nothing, so the automatic restarts that Stop has turned off stay off. If the program exits, the instance stays
+// stopped and keeps its output. Call ConfirmStart once the outcome is known.
+func (c *Client) StartOnce(ctx context.Context, name string) error {
+	raw, _, err := c.Incus.GetInstance(ctx, name)
+	if err == nil {
+		err = c.start(ctx, name)
+	}
+	if err != nil || raw.Running() {
+		return err
+	}
+	return c.runPostStart(ctx, raw)
+}
+
+// ConfirmStart makes the writes that StartOnce has left out. It starts nothing.
+func (c *Client) ConfirmStart(ctx context.Context, name string) error {
+	raw, err := c.resumeRestarts(ctx, name)
+	if err == nil && raw.Devices[app.LogDevice] != nil {
+		c.noteStart(ctx, name)
+	}
+	return err
+}
+
+func (c *Client) runPostStart(ctx context.Context, raw *incus.Instance) error {
+	name := raw.Name
+	err := c.runHooks(ctx, raw, launcher.PostStart)
 	if err != nil && raw.Config[app.KeyExitPolicy] == "" && c.soon(ctx, func() bool { return c.isStopped(ctx, name) }) {
 		return nil // the program has exited, which its health gate finds
 	}
