@@ -30,7 +30,7 @@ type gating struct {
 }
 
 func (r *run) healthGate() gate.Gate {
-	return gate.Gate{Checker: r.checker, Instances: r.instances, Schedule: r.turn}
+	return gate.Gate{Checker: r.checker, Instances: r.instances, Schedule: r.turn, Start: r.instances.Start}
 }
 
 // awaitHealthy waits until the new instance has passed its health gate.

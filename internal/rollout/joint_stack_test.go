@@ -255,7 +255,8 @@ func TestAppThatStaysMayCrashOnceDuringAGateButNotAgainAndAgain(t *testing.T) {
 func TestAppThatStaysAndExitsAtItsStartIsRolledBackBeforeTheDeadline(t *testing.T) {
 	for exits, fails := range map[int]bool{1: false, 2: false, 3: true} {
 		withWiki(t, incustest.DefaultPool, func(t *testing.T, w *wiki) {
-			onStart, healthy, left, willExit := w.Server.OnStart, w.Health, exits, false
+			onStart, healthy := w.Server.OnStart, w.Health
+			left, willExit := exits, false
 			w.Server.OnStart = func(i incus.Instance) error {
 				if i.Name == "db" {
 					willExit = left > 0

@@ -22,12 +22,11 @@ import (
 // (startOldVersion), and instances that an update stops but keeps (startCurrent).
 type starter struct {
 	*run
-	// isOnTrial means that an exit may fail the rollout. As with a new instance, the health gate then restarts the program instead of Incus, whose
-	// restarts would hide the exits until the deadline.
-	isOnTrial bool
+	gate    gate.Gate // its Start also makes the first start
+	retries int       // see gate.Limits
 }
 
-func starterOf(r *run) starter { return starter{run: r} }
+func starterOf(r *run) starter { return starter{run: r, gate: r.healthGate()} }
 
 // startOldVersion starts an old instance and waits until it is healthy. Every operation that returns an App to an earlier state starts its instances this
 // way. It returns the instance and the time at which it became healthy.
@@ -59,7 +58,12 @@ func (s starter) startCurrent(ctx context.Context, a renderer.App, rep *replica)
 	minHealthy := s.want.Rollout.MinHealthyTime
 	if stoppedByRollout := rep.paused; stoppedByRollout {
 		minHealthy = 0
-		s.isOnTrial = s.members == nil && app.IsTrue(rep.Current.Config[renderer.RestartKey])
+	}
+	// As with a new instance, the health gate restarts the program instead of Incus, whose restarts would hide the exits until the deadline. The
+	// version is unchanged, so a further start can't hide a failed migration.
+	keepsRestartsOff := rep.paused && s.members == nil && app.IsTrue(rep.Current.Config[renderer.RestartKey])
+	if keepsRestartsOff {
+		s.gate.Start, s.retries = s.instances.StartOnce, defaultRetries
 	}
 	rep.restarted = s.newCheckTarget(a, rep.Current)
 	rep.restarted.NeedsAddress = true
@@ -69,14 +73,14 @@ func (s starter) startCurrent(ctx context.Context, a renderer.App, rep *replica)
 		start = s.startExisting
 	}
 	now, _, err := start(ctx, rep.restarted, rep.Current, minHealthy, s.want.Rollout.HealthyDeadline)
-	if s.isOnTrial {
-		err = cmp.Or(err, s.endTrial(ctx, rep.Current.Name))
+	if keepsRestartsOff {
+		err = cmp.Or(err, s.confirmStart(ctx, rep.Current.Name))
 	}
 	return now, err
 }
 
-// endTrial lets Incus restart an instance again. That is also needed after a failure, because a rollback may leave the instance running.
-func (s starter) endTrial(ctx context.Context, name string) error {
+// confirmStart lets Incus restart an instance again. That is also needed after a failure, because a rollback may leave the instance running.
+func (s starter) confirmStart(ctx context.Context, name string) error {
 	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout)
 	defer stop()
 	if err := retry.WhileTemporary(ctx, s.Clock, func() error { return s.instances.ConfirmStart(ctx, name) }); err != nil {
@@ -173,16 +177,12 @@ func (s starter) startExisting(ctx context.Context, target *health.Monitored, i 
 		}
 	}
 
-	limits := gate.Limits{MinHealthy: minHealthy, Limit: timeout, Deadline: deadline}
-	if s.isOnTrial {
-		limits.Retries = defaultRetries // its version is unchanged, so a further start can't hide a failed migration
-	}
-	passed, err := s.healthGate().Pass(ctx, target, limits)
+	passed, err := s.gate.Pass(ctx, target, gate.Limits{MinHealthy: minHealthy, Limit: timeout, Deadline: deadline, Retries: s.retries})
 	if err != nil {
 		return nil, time.Time{}, fmt.Errorf("%s was started again but is not healthy: %w", i.Name, err)
 	}
 
-	s.healthGate().RecordPass(target)
+	s.gate.RecordPass(target)
 	s.router.ResetOverrides(i.Name)                // undoes Hide
 	s.router.TryRefreshUpstreams(ctx, target.Seen) // the replicas of its upstreams may have changed during the start
 	target.Seen.Mounts = i.Mounts                  // keep these, because only a read of the whole App shows which volumes are local to a node
@@ -199,11 +199,7 @@ func (s starter) startOrUnfreeze(ctx context.Context, i *inventory.Instance) err
 	}
 
 	s.router.TryRefreshUpstreams(ctx, i) // write the current addresses of its upstreams, the Apps that it depends on, to its files
-	start := s.instances.Start
-	if s.isOnTrial {
-		start = s.instances.StartOnce
-	}
-	if err := start(ctx, i.Name); err != nil {
+	if err := s.gate.Start(ctx, i.Name); err != nil {
 		return fmt.Errorf("could not start %s: %w", i.Name, err)
 	}
 	return nil

@@ -23,6 +23,8 @@ type Gate struct {
 	Checker   *health.Checker
 	Instances *instance.Client
 	Schedule  *schedule.App // coordinates the start with the other Apps of the rollout
+
+	Start func(ctx context.Context, name string) error // starts an instance whose program has exited
 }
 
 // Limits specifies for how long an instance must be healthy, and how much time and how many restarts it gets to achieve that.
@@ -68,7 +70,7 @@ func (g Gate) Pass(ctx context.Context, target *health.Monitored, limits Limits)
 		}
 
 		target.Restarted()
-		if err := retry.WhileBusy(ctx, clock, limits.Deadline, func() error { return g.Instances.StartOnce(ctx, target.Name) }); err != nil {
+		if err := retry.WhileBusy(ctx, clock, limits.Deadline, func() error { return g.Start(ctx, target.Name) }); err != nil {
 			return passage, retry.ExplainCancel(err)
 		}
 	}

@@ -87,13 +87,15 @@ func (c *Checker) Await(ctx context.Context, s *Monitored, minHealthy, limit tim
 		c.Log(ctx, s.Name+" passed its health gate", nil)
 		return gate.Since(), nil
 	case errors.Is(err, ErrTimeout):
-		outcome := "the latest one failed"
+		rule, outcome := "must pass", "the latest one failed"
+		if minHealthy > 0 {
+			rule += " continuously for " + retry.Text(minHealthy)
+		}
 		if !gate.Since().IsZero() {
 			outcome = fmt.Sprintf("the instance became healthy at %s, less than %s before the deadline",
 				gate.Since().UTC().Format(time.RFC3339), retry.Text(minHealthy))
 		}
-		err = fmt.Errorf("the instance was not ready within %s. Its health checks must pass continuously for %s, but %s",
-			adjuster.allowedTimeText(), retry.Text(minHealthy), outcome)
+		err = fmt.Errorf("the instance was not ready within %s. Its health checks %s, but %s", adjuster.allowedTimeText(), rule, outcome)
 		err = GateError{s.withFirewallAdvice(WithLast(deadlineError{err}, gate.Last()))}
 	case IsTerminal(err):
 		err = GateError{s.withFirewallAdvice(err)}
